@@ -103,12 +103,9 @@ def check_retiring_nodes(change: StackChange) -> Iterator[Finding]:
         # An imported VM is a running node, even if its update failed before the state had a config for it.
         is_imported = node.is_imported and node.name in change.state.protected_machines
         if (node.name in change.state.nodes or is_imported) and node.name not in change.state.memberships:
-            yield Finding.at(
-                (*change.topology.place_of(node), "retire"),
-                True,
-                f"cannot be applied yet: the state has no Membership resource for {node.name}",
-                "remove `retire: true`, run `up`, then set it again",
-            )
+            message = f"cannot be applied yet: the state has no Membership resource for {node.name}"
+            hint = "remove `retire: true`, run `up`, then set it again"
+            yield Finding.at((*change.topology.place_of(node), "retire"), True, message, hint)
 
 
 def check_retiring_before_import(change: StackChange) -> Iterator[Finding]:
@@ -117,12 +114,9 @@ def check_retiring_before_import(change: StackChange) -> Iterator[Finding]:
         return
     for node in change.topology.retiring:
         if node.name not in change.state.nodes:
-            yield Finding.at(
-                (*change.topology.place_of(node), "retire"),
-                True,
-                f"has no effect: {node.name} is not imported, so its machine is left as it is",
-                "if it still runs, remove `retire: true`, run `up`, then set it again",
-            )
+            message = f"has no effect: {node.name} is not imported, so its machine is left as it is"
+            hint = "if it still runs, remove `retire: true`, run `up`, then set it again"
+            yield Finding.at((*change.topology.place_of(node), "retire"), True, message, hint)
 
 
 def check_roles(change: StackChange) -> Iterator[Finding]:

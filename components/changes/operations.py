@@ -19,6 +19,7 @@ from talos_stacks.state.properties import KINDS
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import PLATFORMS
 
+from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
 from .change import StackChange
 from .talos_version import untested_upgrades
@@ -189,10 +190,8 @@ def read_deadline() -> Deadline | None:
         start = min(start, command.started or start)
     if not duration:
         return None
-    try:
+    with as_run_error(ValueError):
         return Deadline.after(duration, start=start, source=STOP_AFTER)
-    except ValueError as error:
-        raise pulumi.RunError(str(error)) from None
 
 
 def effective_deadline(change: StackChange) -> Deadline | None:

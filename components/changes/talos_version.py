@@ -415,10 +415,8 @@ def _patch_step(case: _Case, audience: set[str]) -> str:
         parts = [part for part in patches.of_kind(volume.kind) if part.document.name == volume.name]
         if own := [part for part in parts if not is_built_in_path(part.patch.source)]:
             return f"set `{INSECURE_MOUNT}` in its {volume.kind} at {own[-1].location}"
-        name, taken = (
-            f"{row.id}-{volume.name.lower()}",
-            [part.layer for part in parts],
-        )  # A layer has each document once.
+        name = f"{row.id}-{volume.name.lower()}"
+        taken = [part.layer for part in parts]  # A layer has each document once.
     file = f"80-{name}.yaml.j2" if volume else f"80-{name}.yaml"
     step = f"put `{case.fill(row.patch)}` into {_patch_file(final, file, audience, taken)}"
     for field, instruction in row.conflicts:

@@ -193,7 +193,7 @@ def prepare(
     config: pulumi.Config,
     other_errors: Sequence[str] = (),
     *,
-    topology: Mapping[str, object] | None = None,
+    topology: Mapping[str, object],
     opts: pulumi.ResourceOptions | None = None,
     unknown: UnknownValues = ALL_KNOWN,
     is_draft: bool = False,
@@ -203,7 +203,7 @@ def prepare(
     Args:
         config: The config namespace with the secrets.
         other_errors: Errors from other parts of the stack file, to report together with the cluster's.
-        topology: The topology in stack file form. By default it is read from the config key ``cluster``.
+        topology: The topology in stack file form.
         opts: The cluster's resource options, which may hold the platform's provider.
         unknown: The values that only substitute for Outputs. The findings about them are left out.
         is_draft: Only raise the errors, because a second call with the real values follows.
@@ -211,16 +211,14 @@ def prepare(
     reject_newer_project()
     file = read_stack_file()
     bind_program(file)
-    raw = with_shared_settings(read_config_object(config, "cluster") if topology is None else topology)
+    raw = with_shared_settings(topology)
     validation = validate_stack(
         raw, project_folder(), _validated_secrets(config), stack=pulumi.get_stack(), unknown=unknown
     )
     unknown_patches = _find_unknown_patches(validation.plan, project_folder()) if validation.plan else frozenset()
     validation = _without_uncertain(validation, unknown_patches)
-    rendered, errors = (
-        validation.plan,
-        list[Finding | str]((*other_errors, *validation.errors, *check_lifecycle_plugin())),
-    )
+    rendered = validation.plan
+    errors: list[Finding | str] = [*other_errors, *validation.errors, *check_lifecycle_plugin()]
     if rendered is not None:
         credentials, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **credentials})
@@ -333,11 +331,8 @@ def validation_error(faults: Iterable[Finding | str]) -> pulumi.RunError:
     machines = current_program().machines
     outcome = "only the program's machines were changed" if machines and machines.has_changed else "nothing was changed"
     summary = f"{plural(len(lines), 'error')}; {outcome}"
-    note = (
-        [_CONTRACT_NOTE]
-        if any(isinstance(fault, Finding) and fault.check in _FORMAT_CHECKS for fault in faults)
-        else []
-    )
+    has_format_error = any(isinstance(fault, Finding) and fault.check in _FORMAT_CHECKS for fault in faults)
+    note = [_CONTRACT_NOTE] if has_format_error else []
     return pulumi.RunError("\n".join([summary, *(f"  {line}" for line in lines), *note]))
 
 

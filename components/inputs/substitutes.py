@@ -42,7 +42,7 @@ class Substitutes:
     def __init__(self, values: Any, stored: Mapping[str, Any] | None) -> None:
         """``stored`` is the topology of the last update."""
         self._values = values
-        self._nodes = [mapping(node) for node in _as_list(mapping(expand_nodes(values).cluster).get("nodes"))]
+        self._nodes = [mapping(node) for node in as_list(mapping(expand_nodes(values).cluster).get("nodes"))]
         self._zones = {str(node.get("name")): str(node.get("zone")) for node in self._nodes}
         self._stored = expand_nodes(stored or {}).cluster
         self._stored_nodes = {node.get("name"): node for node in self._stored.get("nodes", ())}
@@ -110,7 +110,7 @@ class Substitutes:
     def _link_address(self, path: Path, stored: str | None) -> str:
         """Return an address in a network with those gateways of the link that its other addresses do not reach."""
         link = value_at(self._values, path[:-2])
-        gateways = _networks([mapping(route).get("via") for route in _as_list(link.get("routes"))])
+        gateways = _networks([mapping(route).get("via") for route in as_list(link.get("routes"))])
         left = [it for it in gateways if not (it.is_link_local or is_within(it, _networks(link["addresses"])))]
         if stored and stored not in link["addresses"] and all(is_within(it, _networks(stored)) for it in left):
             return stored
@@ -127,7 +127,7 @@ class Substitutes:
             if has_successor or all(is_within(it, earlier) for it in left):
                 return stored
         if not left:
-            is_dual_stack = any(len(_as_list(node.get("address"))) > 1 for node in self._nodes)
+            is_dual_stack = any(len(as_list(node.get("address"))) > 1 for node in self._nodes)
             if is_dual_stack and [network.version for network in others] == [4]:
                 return str(_ELSEWHERE[6])
             return f"198.{18 + 2 * len(others)}.0.0/16"
@@ -170,22 +170,23 @@ class Substitutes:
         if name := self._name_at(path):
             value, rest = self._stored_nodes.get(name), path[2:]
         for part in rest:
-            entries: Mapping[Any, Any] = dict(enumerate(_as_list(value))) if isinstance(part, int) else mapping(value)
+            entries: Mapping[Any, Any] = dict(enumerate(as_list(value))) if isinstance(part, int) else mapping(value)
             value = entries.get(part)
-        first = next(iter(_as_list(value)), None)
+        first = next(iter(as_list(value)), None)
         return first if isinstance(first, str) else None
 
     def _name_at(self, path: Path) -> str:
         return str(mapping(self._values["nodes"][path[1]]).get("name")) if path[0] == "nodes" else ""
 
 
-def _as_list(value: Any) -> list[Any]:
+def as_list(value: Any) -> list[Any]:
+    """Return the values of a key that takes one value or a list of them."""
     return value if isinstance(value, list) else [value]
 
 
 def _networks(value: object) -> list[Network]:
     """Parse one or more networks or addresses. Validation reports those that are invalid."""
-    parsed = (_parse(item) for item in _as_list(value) if isinstance(item, str))
+    parsed = (_parse(item) for item in as_list(value) if isinstance(item, str))
     return [network for network in parsed if network is not None]
 
 

@@ -1,7 +1,6 @@
 """Bare metal: machines that the user has already booted from the image of their schematic."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import replace
 
 import pulumi
 
@@ -11,7 +10,6 @@ from talos_stacks.topology import Topology
 
 from .base import (
     NodeArgs,
-    NodeComponent,
     OutputsLookup,
     PlatformArgs,
     PlatformMessages,
@@ -30,30 +28,17 @@ class Platform(pulumi.ComponentResource):
         self.register_outputs({"schematics": list(args.registered.values())})
 
 
-def existing_machine(name: str, args: NodeArgs) -> ProvisionedNode:
-    """Return a machine that waits in maintenance mode at its address. It has no resources."""
-    return ProvisionedNode(name, str(args.node.address), resources=())
-
-
-class Node(NodeComponent):
-    """An ``existing_machine`` as a component without children, for programs that create their nodes themselves."""
-
-    def __init__(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        super().__init__(tokens.BARE_METAL_NODE, name, None, opts)
-        self.provisioned = replace(existing_machine(name, args), component=self)
-
-
 class BareMetal(PlatformModule):
     """The bare-metal platform."""
 
-    Platform, Node = Platform, Node
+    Platform = Platform
     messages = PlatformMessages(after_removal="; you can then reuse the machine or power it off")
     creates_machines = uses_cluster_name = False
     moves_addresses = True
 
     def provision(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions) -> ProvisionedNode:
-        """Return a node's machine without registering a resource."""
-        return existing_machine(name, args)
+        """Return a machine that waits in maintenance mode at its address. It has no resources."""
+        return ProvisionedNode(name, str(args.node.address), resources=())
 
     @staticmethod
     def disks(topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:

@@ -211,7 +211,7 @@ class PlatformModule(ABC):
     Platform: Callable[[str, PlatformArgs, pulumi.ResourceOptions], pulumi.ComponentResource]
     """The component for resources that all nodes share, such as the provider and the boot images."""
     Node: Callable[[str, NodeArgs, pulumi.ResourceOptions], NodeComponent]
-    """The component that provisions one machine."""
+    """The component that provisions one machine, unless the platform overrides `provision`."""
     messages: ClassVar[PlatformMessages] = PlatformMessages()
     creates_machines: ClassVar[bool] = True
     """Whether each node gets a new machine, which is deleted with the node."""
@@ -230,7 +230,7 @@ class PlatformModule(ABC):
 
     def __init_subclass__(cls) -> None:
         """Raise TypeError for a public member that overrides nothing."""
-        members = {*vars(PlatformModule), *PlatformModule.__annotations__} - {"WORDS"}
+        members = {*vars(PlatformModule), *PlatformModule.__annotations__}
         for name in (name for base in cls.__mro__ if base is not PlatformModule for name in vars(base)):
             if not name.startswith("_") and name not in members:
                 raise TypeError(f"{cls.__name__}.{name}: is not in PlatformModule{did_you_mean(name, members)}")

@@ -41,6 +41,7 @@ class GuardedData:
         """``given_up`` names the nodes whose VMs stay on an offline host. The user confirms those separately."""
         self._module, self._topology, self._deployed = module, topology, deployed
         self._entries, self._state = state, StateIndex(state)
+        self._known = outputs_in(state)
         retiring = {node.name for node in topology.retiring}
         named = {*retiring, *given_up, *requested_replacements(state, ())}
         retired = {f"{node.name}-{key}" for node in topology.nodes for key in module.retired_volumes(node)}
@@ -115,7 +116,7 @@ class GuardedData:
         volumes = [item for item in self.resources if item.is_volume and item.node_name == node.name]
         if not volumes:
             return
-        disks = self._module.disks(self._topology, node, outputs_in(self._entries))
+        disks = self._module.disks(self._topology, node, self._known)
         kept = {disk.location[-2] for disk in disks if disk.volume}
         for volume in volumes:
             if (key := _key_of(volume)) in kept:

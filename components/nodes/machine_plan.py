@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Collection, Sequence
 from dataclasses import replace
+from functools import cached_property
 
 import pulumi
 
@@ -11,7 +12,7 @@ from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, MachineChange,
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology import Topology
 
-from .base import PlatformModule, ResizableDisk
+from .base import OutputsLookup, PlatformModule, ResizableDisk
 from .disks import nodes_gaining_disks, outputs_in
 from .imports import prepend_hook
 
@@ -52,6 +53,10 @@ class MachinePlan:
         options = pulumi.ResourceHookOptions(on_dry_run=True)
         return prepend_hook(pulumi.ResourceHook("machine report", report, options), hooks)
 
+    @cached_property
+    def _known(self) -> OutputsLookup:
+        return outputs_in(self._state)
+
     async def _report(self, name: str) -> None:
         change = await self._module.compare_machine(self._platform, name) or self._compare_with_state(name)
         if change and change.is_replaced:
@@ -64,7 +69,7 @@ class MachinePlan:
         node = next((node for node in self._topology.nodes if node.name == name), None)
         if node is None or name not in self._machines:
             return None
-        known = outputs_in(self._state)
+        known = self._known
         outputs, keys = known(self._machines[name].kind, name), self._module.reboots
         old_settings = {key: str(outputs.get(input_name)) for input_name, key in keys.items()}
         new_settings = {key: str(getattr(node, key)) for key in keys.values()}

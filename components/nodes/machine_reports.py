@@ -14,6 +14,8 @@ from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, NODE_PROBE
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
+from ..runtime.unknown import await_known
+
 
 @dataclass(frozen=True)
 class MachineReport:
@@ -47,8 +49,7 @@ class MachineReports:
         nodes = [node.at_address(self._addresses.get(node.name, str(node.address))) for node in nodes]
         if not nodes or pulumi.runtime.is_dry_run():
             return {}
-        credentials = await self._credentials.future()
-        assert credentials is not None  # noqa: S101 - secrets are known in an update
+        credentials = await await_known(self._credentials)
         importing = {node.name for node in self.importing}
         queries = (query_machine(node, credentials, is_importing=node.name in importing) for node in nodes)
         return {node.name: report for node, report in zip(nodes, await asyncio.gather(*queries), strict=True)}

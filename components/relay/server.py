@@ -50,6 +50,7 @@ from talos_stacks.topology import Node, Topology
 
 from ..runtime.messages import log_info
 from ..runtime.sdk import at_end_of_run
+from ..runtime.unknown import await_known
 from .bootstrap import Recovery, bootstrap_once
 from .trust import NodeTrust, apply_config
 
@@ -189,8 +190,7 @@ class Relay:
         self._nodes[address] = node
 
     async def _serve(self) -> str:
-        authority = await self._authority.future()
-        assert authority is not None  # noqa: S101 - the machine secrets are always known in an update
+        authority = await await_known(self._authority)
         self._server = Server([self], status_details_codec=NoDetails())
         await self._server.start(_LOOPBACK, 0, ssl=_server_context(authority))
         port = self._server._server.sockets[0].getsockname()[1]  # type: ignore[union-attr]
@@ -236,8 +236,7 @@ class Relay:
         subject = ((stream.peer and stream.peer.cert()) or {}).get("subject", ())
         if not any(("organizationName", "os:admin") in names for names in subject):
             raise GRPCError(Code.PERMISSION_DENIED, "not authorized")
-        credentials = await self._credentials.future()
-        assert credentials is not None  # noqa: S101 - the machine secrets are always known in an update
+        credentials = await await_known(self._credentials)
         return await stream.recv_message(), credentials
 
     async def _run(self, stream: Stream[Any, Any], work: Callable[[float], Awaitable[T]]) -> T:

@@ -1,15 +1,13 @@
 """What the gates and steps of one update have in common: the resources of each node, the plan and the clients."""
 
 import asyncio
-import contextlib
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
 import pulumi
 
-from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import progress
 from talos_stacks.core.concurrency import Once
 from talos_stacks.engine.invocation import is_partial_update
@@ -133,22 +131,6 @@ def warn_of_deviation(node: Node, deviation: str) -> None:
     """Warn that a node's change differs from the plan, and tell the command that has shown that plan."""
     send(ProgramReport(deviating=[node.name]))
     pulumi.log.warn(f"{node.name}: {deviation}")
-
-
-async def resolve_credentials(output: pulumi.Output[Credentials]) -> Credentials:
-    """Wait for the credentials. Call this only in an update, where secrets are known."""
-    credentials = await output.future()
-    assert credentials is not None  # noqa: S101 - it only narrows the type
-    return credentials
-
-
-@contextlib.contextmanager
-def as_run_error(*kinds: type[Exception]) -> Iterator[None]:
-    """Raise these errors as ``pulumi.RunError``, which Pulumi prints without a traceback."""
-    try:
-        yield
-    except kinds as error:
-        raise pulumi.RunError(str(error)) from None
 
 
 @dataclass(frozen=True, repr=False)

@@ -27,8 +27,10 @@ from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 from ..changes.operations import KUBERNETES_UPGRADE, MIGRATION, TALOS_UPGRADE
 from ..inputs.plan import RenderedStack
 from ..inputs.project_folder import project_folder
+from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
-from .context import as_run_error, log_progress, resolve_credentials
+from ..runtime.unknown import await_known
+from .context import log_progress
 
 _GATED_STEPS = frozenset((MIGRATION, TALOS_UPGRADE, KUBERNETES_UPGRADE))
 _NEVER_REPAIRS = frozenset((MIGRATION, KUBERNETES_UPGRADE))
@@ -81,7 +83,7 @@ def kubernetes_snapshot_gate(
         return None
 
     async def back_up(_: pulumi.ResourceHookArgs) -> None:
-        admin = await resolve_credentials(credentials)
+        admin = await await_known(credentials)
         await back_up_etcd(topology, _control_planes(state), admin, _wait_options(topology), before=KUBERNETES_UPGRADE)
 
     hook = pulumi.ResourceHook("etcd snapshot before Kubernetes upgrade", back_up)

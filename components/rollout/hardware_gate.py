@@ -94,7 +94,8 @@ class HardwareGate(RolloutPart):
 
     async def _check_new_nodes(self) -> str:
         configured = self._state.configured
-        nodes = (node for node in self._bare_metal() if node.name not in configured & self._state.joined)
+        running = configured & self._state.joined
+        nodes = (node for node in self._bare_metal() if node.name not in running)
         kubeadm = {old.address for old in self._topology.migration.kubeadm.nodes} if self._topology.migration else set()
         checks = (
             self._check(node, is_new=True, wait=not self._topology.migration and node.name not in configured)

@@ -30,17 +30,10 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import KubeadmNode, Node, Topology
 
 from ..relay.trust import NodeTrust
+from ..runtime.messages import as_run_error
+from ..runtime.unknown import await_known
 from .config_apply import ConfigHooks
-from .context import (
-    NodeRegistry,
-    Planner,
-    ReadSecurityGroups,
-    RolloutContext,
-    RolloutPart,
-    as_run_error,
-    log_progress,
-    resolve_credentials,
-)
+from .context import NodeRegistry, Planner, ReadSecurityGroups, RolloutContext, RolloutPart, log_progress
 from .gates import Gates
 from .hook_pairs import HookPairs
 from .machine_change import MachineHooks, PowerBehavior
@@ -166,7 +159,7 @@ class Rollout:
             recorded: The machines that `discover` has recorded for the nodes.
         """
         self._state = state = state or DeployedState()
-        self._credentials = partial(resolve_credentials, credentials)
+        self._credentials = partial(await_known, credentials)
         self._topology = changing = topology.without_held_nodes()
         self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
         self.registry = NodeRegistry()

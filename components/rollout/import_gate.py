@@ -18,7 +18,7 @@ from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
-from .context import resolve_credentials
+from ..runtime.unknown import await_known
 from .hooks import Rollout
 
 CHANGE_IMPORTED = "TALOS_STACKS_CHANGE_IMPORTED"
@@ -75,12 +75,12 @@ class ImportGate:
         """Another stack's machine is no outdated node, so nothing here may suggest changing it."""
         control_planes = [node for node in nodes if node.is_controlplane]
         workers = [node for node in nodes if not node.is_controlplane]
-        if problems := await find_wrong_machines(control_planes, workers, await resolve_credentials(self._credentials)):
+        if problems := await find_wrong_machines(control_planes, workers, await await_known(self._credentials)):
             raise pulumi.RunError("\n".join(["the first update would take over other machines", *problems]))
 
     async def _differences(self, node: Node, *, is_required: bool) -> list[str]:
         """Return how a node differs. One that does not respond is left for its own gate, unless ``is_required``."""
-        credentials = await resolve_credentials(self._credentials)
+        credentials = await await_known(self._credentials)
         try:
             async with WaitOptions(timeout=30, attempts=1).client_pool(credentials) as client_pool:
                 client = await client_pool.client(node)

@@ -18,7 +18,8 @@ from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.topology import Node
 
-from .context import as_run_error, wait_for_steps, warn_of_deviation
+from ..runtime.messages import as_run_error
+from .context import wait_for_steps, warn_of_deviation
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
 

@@ -19,7 +19,8 @@ from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 from ..relay.trust import NodeTrust
-from .context import RolloutContext, RolloutPart, as_run_error
+from ..runtime.messages import as_run_error
+from .context import RolloutContext, RolloutPart
 from .gates import Gates
 
 if TYPE_CHECKING:

@@ -3,7 +3,7 @@
 import contextlib
 import signal
 import threading
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cache
 from typing import Any
 
@@ -78,6 +78,15 @@ def log_note(note: str) -> None:
 def log_info(line: str) -> None:
     """Log a line of an operation. If it is only progress, Pulumi omits it from its diagnostics."""
     pulumi.log.info(line, ephemeral=is_ephemeral(line))
+
+
+@contextlib.contextmanager
+def as_run_error(*kinds: type[Exception]) -> Iterator[None]:
+    """Raise these errors as ``pulumi.RunError``, which Pulumi prints without a traceback."""
+    try:
+        yield
+    except kinds as error:
+        raise pulumi.RunError(str(error)) from None
 
 
 def warn_when_interrupted() -> None:

@@ -15,6 +15,13 @@ from talos_stacks.topology.unknown_values import UnknownValues
 T = TypeVar("T")
 
 
+async def await_known(output: pulumi.Output[T]) -> T:
+    """Wait for an output that cannot be unknown, such as the machine secrets in an update."""
+    value = await output.future()
+    assert value is not None  # noqa: S101 - it only narrows the type
+    return value
+
+
 def unknown_in_preview(output: pulumi.Output[T], is_outdated: Callable[[T], bool] = lambda _: True) -> pulumi.Output[T]:
     """Return an output with the same dependencies, which is unknown in a preview if its value ``is_outdated``."""
     if not pulumi.runtime.is_dry_run():

@@ -23,6 +23,7 @@ from talos_stacks.state.update_records import WRITTEN_BY, stored_releases
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
+from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
 
 _INIT_ERROR = "#initerror"
@@ -34,10 +35,8 @@ def reject_used_plan(state: StateIndex) -> None:
     if file := _plan_file():
         from talos_stacks.engine.saved_plans import require_unused  # slow to import
 
-        try:
+        with as_run_error(PulumiError):
             require_unused(state, file)
-        except PulumiError as error:
-            raise pulumi.RunError(str(error)) from None
 
 
 def planned_release() -> str:

@@ -3,7 +3,7 @@
 import base64
 import copy
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
@@ -67,11 +67,6 @@ class CertRenewal:
 
     renewed: Sequence[str] = ()
     """The new certificates, in base64."""
-
-    @property
-    def has_renewed(self) -> bool:
-        """Whether a certificate was renewed."""
-        return bool(self.renewed)
 
     def migrate(self, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
         """Return the state with renewed certificates, or None if no renewal is due."""
@@ -185,35 +180,30 @@ def corrected_secrets(topology: Topology, source: SecretsSource | None, state: S
     return None if corrected == stored else corrected
 
 
-@dataclass
 class SecretsCorrection:
-    """What `correct_secrets` has put into the state, for the checks that follow the migration."""
+    """A state migration of ``Cluster`` that puts the result of `corrected_secrets` into the state."""
 
-    secrets: Bundle | None = field(default=None, repr=False)
+    def __init__(self, topology: Topology, source: SecretsSource | None) -> None:
+        self._topology = topology
+        self._source = source
+        self.secrets: Bundle | None = None
+        """What the migration has put into the state, for the checks that follow it."""
 
-
-def correct_secrets(
-    topology: Topology,
-    source: SecretsSource | None,
-    args: pulumi.StateMigrationArgs,
-    correction: SecretsCorrection | None = None,
-) -> pulumi.StateMigrationResult | None:
-    """Return the state with the corrected secrets, or None if there are none. This is a migration of ``Cluster``."""
-    state = StateIndex(args.old_state)
-    corrected = corrected_secrets(topology, source, state)
-    if corrected is None:
-        return None
-    if correction:
-        correction.secrets = corrected
-    outputs = state.outputs(tokens.SECRETS)
-    replacements = dict(
-        _differences(normalize_keys(outputs["machineSecrets"]), normalize_keys(to_properties(corrected)))
-    )
-    if corrected.os != from_properties(outputs["machineSecrets"]).os:
-        old, new = outputs["clientConfiguration"], client_certificate(corrected.os)
-        replacements[old["clientCertificate"]] = encode_pem(new.crt)
-        replacements[old["clientKey"]] = encode_pem(new.key)
-    return pulumi.StateMigrationResult(state.with_strings_replaced(replacements))
+    def migrate(self, args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
+        """Return the state with the corrected secrets, or None if there are none."""
+        state = StateIndex(args.old_state)
+        corrected = corrected_secrets(self._topology, self._source, state)
+        if corrected is None:
+            return None
+        self.secrets = corrected
+        outputs = state.outputs(tokens.SECRETS)
+        stored = outputs["machineSecrets"]
+        replacements = dict(_differences(normalize_keys(stored), normalize_keys(to_properties(corrected))))
+        if corrected.os != from_properties(stored).os:
+            old, new = outputs["clientConfiguration"], client_certificate(corrected.os)
+            replacements[old["clientCertificate"]] = encode_pem(new.crt)
+            replacements[old["clientKey"]] = encode_pem(new.key)
+        return pulumi.StateMigrationResult(state.with_strings_replaced(replacements))
 
 
 def _differences(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

@@ -16,8 +16,6 @@ from talos_stacks.state.report import ProgramReport, send
 from ..runtime.sdk import is_inline_program
 from .guards import is_newer_state
 
-MACHINE_SECRETS = tokens.SECRETS
-
 Migration = Callable[[pulumi.StateMigrationArgs], pulumi.StateMigrationResult | None]
 
 
@@ -42,7 +40,7 @@ class StateReader:
     @property
     def has_secrets(self) -> bool:
         """Whether the state has the machine secrets."""
-        return bool(StateIndex(self.resources).outputs(MACHINE_SECRETS))
+        return bool(StateIndex(self.resources).outputs(tokens.SECRETS))
 
     def read_during(self, migration: Migration, *later: Migration) -> Migration:
         """Return one migration that stores the state and then runs these, which must not rename resources.

@@ -7,6 +7,7 @@ from pulumi.runtime import settings
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
 from ..inputs.plan import RenderedStack, missing_secrets, validation_error
+from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
 from ..runtime.sdk import after_last_step, at_end_of_run, is_inline_program
 
@@ -38,10 +39,8 @@ async def open_gateway_ports(plan: RenderedStack) -> None:
         raise validation_error([str(error)]) from None
 
     async def close() -> None:
-        try:
+        with as_run_error(PortForwardError):
             await asyncio.to_thread(keeper.close)
-        except PortForwardError as error:
-            raise pulumi.RunError(str(error)) from None
 
     if is_inline_program():  # Pulumi does not read its stderr, and so would not wait for the keeper after a failure.
         at_end_of_run(close)

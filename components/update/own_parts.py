@@ -7,7 +7,7 @@ Pulumi deletes the old machine last. A machine that is deleted first takes its M
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -32,11 +32,11 @@ from talos_stacks.topology import Node, Topology
 
 from ..images import BootImages
 from ..inputs.plan import RenderedStack, validation_error
+from ..inputs.substitutes import as_list
 from ..inputs.topology import GivenTopology
 from ..machine_secrets import MachineSecrets
 from ..nodes.hooks import Rejections
-from ..rollout.context import as_run_error
-from ..runtime.messages import log_note
+from ..runtime.messages import as_run_error, log_note
 from ..runtime.registry import MANUAL, Handler, HeldMachine, HeldMachines
 from ..runtime.sdk import wait_for_dependencies
 
@@ -79,15 +79,6 @@ def _check_images(plan: RenderedStack, images: BootImages) -> Iterator[str]:
     lacking = {topology.node(name).image for name, it in plan.schematics.items() if it.id not in images.registered}
     if lacking:
         yield f"BootImages: lack the topology's image {join_names(sorted(lacking))}; {fix}"
-
-
-@dataclass(frozen=True)
-class NewMachines:
-    """The members whose machines are not the ones in their Memberships, by node name."""
-
-    replaced: frozenset[str] = frozenset()
-    gone: frozenset[str] = frozenset()
-    """Those whose old machine no longer exists."""
 
 
 def check_machines(given: GivenTopology, held: HeldMachines | None, topology: Topology, state: StateIndex) -> None:
@@ -142,7 +133,7 @@ def with_departed(
     dropped = state.own_machines - {entry.get("name") for entry in values["nodes"]}
     entries = [{**entry, "retire": True, "hold": False} for entry in stored["nodes"] if entry.get("name") in dropped]
     for entry in entries:  # An unfinished replacement has stored the address of a machine that never joined.
-        if (address := state.locations[entry["name"]]) not in _listed(entry["address"]):
+        if (address := state.locations[entry["name"]]) not in as_list(entry["address"]):
             entry["address"] = address
     if not entries:
         return values
@@ -172,8 +163,8 @@ class MachineSteps:
             for node in self._members
         }
 
-    async def run(self) -> NewMachines:
-        """Return once Pulumi has taken the step of each member's machine. Raises ``pulumi.RunError``."""
+    async def run(self) -> DeployedState:
+        """Wait for the step of each member's machine, and add the new ones to the state. Raises ``pulumi.RunError``."""
         of_members = {self._given.machines[node.name] for node in self._members}
         abandoned = []
         for resource, machine in self._held.machines.items():
@@ -196,7 +187,8 @@ class MachineSteps:
         for resource in abandoned:
             await resource.urn.future()
         self._rejections.raise_any()
-        return NewMachines(frozenset(self._replaced), frozenset(self._replaced & self._gone))
+        replaced = frozenset(self._replaced)
+        return replace(self._deployed, new_machines=replaced, lost_machines=replaced & self._gone)
 
     @cached_property
     def _updates(self) -> "MachineUpdates":
@@ -296,7 +288,7 @@ class MachineSteps:
         """An address that is known before the machine's step does not come from that machine."""
         address = self._addresses[node.name]
         given = address.result() if address.done() else None
-        return self._deployed.addresses.get(node.name) in _listed(given)
+        return self._deployed.addresses.get(node.name) in as_list(given)
 
     def _address_conflicts(self, node: Node, inputs: Any = None) -> Iterator[str]:
         if not self._is_running(node) or self._is_deleted_first(node):
@@ -316,10 +308,6 @@ def _changes_only_labels(step: pulumi.ResourceHookArgs) -> bool:
     old, new = step.old_inputs or {}, step.new_inputs or {}
     changed = {key for key in {*old, *new} - {DEFAULTS} if old.get(key) != new.get(key)}
     return bool(old and changed) and changed <= _LABELS
-
-
-def _listed(address: object) -> list[object]:
-    return address if isinstance(address, list) else [address]
 
 
 def _frozen_by(node: Node) -> str:

@@ -124,5 +124,4 @@ class Planning:
         check_machines(given, self._held, topology, state)
         if self._held is None:
             return deployed
-        new = await MachineSteps(given, self._held, topology, deployed, state).run()
-        return replace(deployed, new_machines=new.replaced, lost_machines=new.gone)
+        return await MachineSteps(given, self._held, topology, deployed, state).run()

@@ -1,6 +1,5 @@
 """Rotate a cluster's CAs and bootstrap token. See ADR 41."""
 
-import base64
 from collections.abc import Collection
 from dataclasses import asdict, replace
 from functools import partial
@@ -17,6 +16,7 @@ from talos_stacks.lifecycle.node_removal.spec import ROSTER
 from talos_stacks.lifecycle.rollout.order import by_zone
 from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED
 from talos_stacks.machinery import Bundle, KeyPair
+from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.properties import CA_KINDS, KINDS
 from talos_stacks.topology import Topology
@@ -67,7 +67,7 @@ class SecretsRotation(pulumi.ComponentResource):
         rotated = RotatedSecrets("rotated-secrets", inputs, secrets, child)
         history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in CA_KINDS}
         nodes = _node_inputs(topology, state, gone) | ({ROSTER: roster.text} if roster else {})
-        rotation = Rotation("rotation", {**counts, **history, **nodes}, child)
+        rotation = pulumi.CustomResource(tokens.ROTATION, "rotation", {**counts, **history, **nodes}, child)
 
         # The URN of the Rotation delays these values until the rollout is done.
         self._rotated = values = pulumi.Output.all(
@@ -79,9 +79,13 @@ class SecretsRotation(pulumi.ComponentResource):
         credentials = pulumi.Output.all(values, secrets.credentials).apply(lambda args: _newest_credentials(*args))
         self.bundle, self.credentials = pulumi.Output.secret(bundle), pulumi.Output.secret(credentials)
         self.client_configuration = {
-            "ca_certificate": pulumi.Output.unsecret(self.credentials.apply(lambda admin: _base64(admin.ca))),
-            "client_certificate": pulumi.Output.unsecret(self.credentials.apply(lambda admin: _base64(admin.crt))),
-            "client_key": self.credentials.apply(lambda admin: _base64(admin.key)),
+            "ca_certificate": pulumi.Output.unsecret(
+                self.credentials.apply(lambda admin: encode_pem(admin.ca.decode()))
+            ),
+            "client_certificate": pulumi.Output.unsecret(
+                self.credentials.apply(lambda admin: encode_pem(admin.crt.decode()))
+            ),
+            "client_key": self.credentials.apply(lambda admin: encode_pem(admin.key.decode())),
         }
         self.register_outputs({})
 
@@ -117,14 +121,6 @@ class RotatedSecrets(pulumi.CustomResource):
         super().__init__(tokens.ROTATED_SECRETS, name, properties, pulumi.ResourceOptions.merge(opts, options))
 
 
-class Rotation(pulumi.CustomResource):
-    """The rollout of the newest secrets to all nodes."""
-
-    def __init__(self, name: str, properties: dict[str, Any], opts: pulumi.ResourceOptions) -> None:
-        """``properties`` has the rotation counters, all CAs and tokens, and the nodes."""
-        super().__init__(tokens.ROTATION, name, properties, opts)
-
-
 def _node_inputs(topology: Topology, state: DeployedState, gone: Collection[str]) -> dict[str, Any]:
     """List only the nodes in the state, zone by zone. A new node gets the newest secrets with its first config."""
     remaining = {node.name for node in topology.nodes if node.name not in gone}
@@ -158,7 +154,3 @@ def _newest_kubeconfig(rotated: dict[str, Any], original: str) -> str:
         return original
     ca = rotated["kubernetesPairs"][-1]["crt"]
     return Identity(*(pem.encode() for pem in (ca, client["crt"], client["key"]))).put_into(original)
-
-
-def _base64(pem: bytes) -> str:
-    return base64.b64encode(pem).decode()

@@ -1,6 +1,6 @@
 """Load what is deployed in the program, from the entries that Pulumi passes to the state migrations."""
 
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 import pulumi
 
@@ -27,7 +27,7 @@ class StateLoader:
     bring_up_state: StateReader
     renewal: CertRenewal
     addresses: AddressMapping
-    correction: SecretsCorrection = field(default_factory=SecretsCorrection)
+    correction: SecretsCorrection
     secrets: StateReader | None = None
     """The state of the ``MachineSecrets`` that the program has passed to the cluster."""
 
@@ -47,7 +47,7 @@ class StateLoader:
             deployed,
             resources=state,
             needs_secrets_import=needs_import or self.correction.secrets is not None,
-            has_renewed_certificate=self.renewal.has_renewed,
+            has_renewed_certificate=bool(self.renewal.renewed),
         )
 
 

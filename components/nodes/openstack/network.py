@@ -99,15 +99,8 @@ def _allocation_pool(cidr: AnyNetwork, gateway: AnyAddress) -> tuple[AnyAddress,
     return quarter.network_address, quarter.broadcast_address - 1
 
 
-@dataclass(frozen=True)
-class ApiEndpoint:
-    """``pool`` is the ID of the load balancer pool for the control planes, or None without a load balancer."""
-
-    pool: pulumi.Input[str] | None
-
-
-def create_api_endpoint(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> ApiEndpoint:
-    """Create the endpoint resources that the topology requires."""
+def create_api_endpoint(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> pulumi.Input[str] | None:
+    """Create the endpoint resources that the topology requires. Return the load balancer's pool, if there is one."""
     settings = settings_of(topology)
     port: pulumi.Input[str] | None = settings.vip_port
     pool: pulumi.Input[str] | None = settings.load_balancer_pool
@@ -121,7 +114,7 @@ def create_api_endpoint(topology: Topology, network: Network, opts: pulumi.Resou
         networking.FloatingIpAssociate(
             "api", region=settings.region, floating_ip=str(settings.floating_address), port_id=port, opts=routed
         )
-    return ApiEndpoint(pool)
+    return pool
 
 
 def _vip_port(topology: Topology, network: Network, opts: pulumi.ResourceOptions) -> networking.Port:

@@ -54,8 +54,8 @@ class Node(NodeComponent):
         server = self._server(port, [volume for key, volume in volumes.items() if self._is_growing(key)])
         # Volume attachments count as part of the machine, so they are deleted only after the node is drained.
         resources = (server, *self._attachments(server, volumes))
-        if self._node.is_controlplane and self._platform.api_endpoint.pool:
-            self._add_pool_member(self._platform.api_endpoint.pool)
+        if self._node.is_controlplane and self._platform.api_pool:
+            self._add_pool_member(self._platform.api_pool)
         self.provisioned = ProvisionedNode(name, str(self._node.address), resources=resources, component=self)
 
     def _port(self) -> pulumi.Input[str]:
@@ -139,7 +139,9 @@ class Node(NodeComponent):
         own = pulumi.ResourceHookBinding(on_error=[self._platform.fault_hook])
         gates = self._args.hooks
         if size := deployed.extended_size:
-            gates = with_direct_change(self._name, partial(self._platform.extend_boot_volume, self._name, size), gates)
+            gates = with_direct_change(
+                self._name, partial(self._platform.queries.extend_boot_volume, self._name, size), gates
+            )
         hooks = pulumi.ResourceHookBinding.merge(own, gates)
         if not self._node.adopt:
             return hooks

@@ -34,18 +34,18 @@ class Platform(pulumi.ComponentResource):
         self._args, topology = args, args.topology
         self.provider = provider(name, settings_of(topology), args.config, self)
         self.deployed = DeployedResources(args.state)
-        self._queries = Queries(topology, args.config, self.deployed)
-        preflight = Preflight(topology, args.config, self.deployed, self.provider, self._queries, self._disk_image)
+        self.queries = Queries(topology, args.config, self.deployed)
+        preflight = Preflight(topology, args.config, self.deployed, self.provider, self.queries, self._disk_image)
         preflight.check(args.replaced)
-        check_previous_gateway(topology, args.state, self._queries)
-        changes.check_guest_agent(topology, args.state, self._queries)
+        check_previous_gateway(topology, args.state, self.queries)
+        changes.check_guest_agent(topology, args.state, self.queries)
         for warning in describe_unapplied(topology, self.deployed):
             pulumi.log.warn(str(warning))
         self._child = child = pulumi.ResourceOptions(parent=self, provider=self.provider)
         self.network = get_or_create_network(topology, child)
         self.security_groups = create_security_groups(topology, args.cilium, self.deployed, child)
         self.server_groups = _server_groups(topology, child)
-        self.api_endpoint = create_api_endpoint(topology, self.network, child)
+        self.api_pool = create_api_endpoint(topology, self.network, child)
         self.fault_hook = fault_hook(topology, args.config, self.deployed.whole_state)
         self._downloads = download_folder()
         self._images: dict[str, images.Image] = {}
@@ -60,19 +60,15 @@ class Platform(pulumi.ComponentResource):
 
     async def is_running(self, name: str) -> bool | None:
         """Return whether a node's server runs, or None if Nova does not answer."""
-        return await self._queries.is_running(name)
+        return await self.queries.is_running(name)
 
     async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
         """Return why Nova would reject an update of a node's server, or its deletion if ``update`` is None."""
-        return await self._queries.obstacles(name, update)
+        return await self.queries.obstacles(name, update)
 
     async def lost_devices(self, name: str) -> Sequence[str]:
         """Return what a node's server has and its replacement lacks."""
-        return await self._queries.lost_devices(name)
-
-    async def extend_boot_volume(self, name: str, size: int) -> None:
-        """Extend the boot volume of a node's server. Raises ``pulumi.RunError``."""
-        await self._queries.extend_boot_volume(name, size)
+        return await self.queries.lost_devices(name)
 
     def image(self, node: Node) -> images.Image:
         """Return a node's boot image, and upload it if no other node shares it."""

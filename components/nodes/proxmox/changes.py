@@ -1,6 +1,7 @@
 """What the stack file changes in the deployed VMs, and the rules for those changes."""
 
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import get_args
 
 import pulumi
@@ -8,88 +9,72 @@ import pulumi
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.state.proxmox import has_disk_tags, owned_disks
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Node, ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.rules import check_pool_name
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, ScsiController, interface_of, key_of
 
 from ..base import OutputsLookup, ResizableDisk
 from ..imports import is_import_unfinished
 from . import devices
-from .deployed import deployed_vms
+from .deployed import DeployedVm, deployed_vms, kept_vms
 from .provider import settings_of, vm_of
 
 
 def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
     """Yield an error for each change that the VMs cannot take, and for a pool that cannot be created."""
-    yield from _check_imports(topology, state)
-    yield from _check_ephemeral(topology, state)
-    yield from devices.check_changes(topology, state)
-    yield from _check_controllers(topology, state)
+    index = StateIndex(state)
+    kept = kept_vms(topology, deployed_vms(state))
+    for check in (partial(_check_import, index), _check_ephemeral, devices.check_changes, _check_controller):
+        for node, vm in kept:
+            yield from check(topology, node, vm)
     pool = settings_of(topology).pool_of(topology.name)
-    if not any(resource.id == pool for resource in StateIndex(state).recorded("PoolLegacy").values()):
+    if not any(resource.id == pool for resource in index.recorded("PoolLegacy").values()):
         yield from check_pool_name(topology)
 
 
-def _check_imports(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
+def _check_import(state: StateIndex, topology: Topology, node: ProxmoxNode, vm: DeployedVm) -> Iterator[Finding]:
     """Reject detaching a disk after half an import. The state has all disks, and only its update tags the stack's."""
-    index = StateIndex(state)
-    resources = index.existing("VmLegacy")
-    vms = deployed_vms(state)
-    for node in map(vm_of, topology.nodes):
-        vm = vms.get(node.name)
-        if vm is None or node.adopt or node.hold or vm.is_replaced_by(node):
-            continue
-        if not vm.is_imported or has_disk_tags(vm.outputs):
-            continue
-        resource = resources[node.name]
-        # This also finds an import into a cluster that is in the state already.
-        awaits_update = resource.is_protected and topology.name not in (vm.outputs.get("tags") or ())
-        if not (awaits_update or is_import_unfinished(resource, index)):
-            continue
-        wanted = {interface_of(disk) for disk in node.extra_disks.values()}
-        attached = {disk["interface"] for disk in vm.devices("disks")[1:] if disk.get("interface")}
-        if unlisted := ", ".join(sorted(attached - wanted)):
-            message = f"is missing, but the import of {node.name} is unfinished, so its VM would lose {unlisted}"
-            hint = "restore `adopt` and finish the import with `talos-stacks up`"
-            yield Finding.at((*topology.place_of(node), "adopt"), NOTHING, message, hint)
+    if node.adopt or node.hold or not vm.is_imported or has_disk_tags(vm.outputs):
+        return
+    resource = state.recorded("VmLegacy")[node.name]
+    # This also finds an import into a cluster that is in the state already.
+    awaits_update = resource.is_protected and topology.name not in (vm.outputs.get("tags") or ())
+    if not (awaits_update or is_import_unfinished(resource, state)):
+        return
+    wanted = {interface_of(disk) for disk in node.extra_disks.values()}
+    attached = {disk["interface"] for disk in vm.devices("disks")[1:] if disk.get("interface")}
+    if unlisted := ", ".join(sorted(attached - wanted)):
+        message = f"is missing, but the import of {node.name} is unfinished, so its VM would lose {unlisted}"
+        hint = "restore `adopt` and finish the import with `talos-stacks up`"
+        yield Finding.at((*topology.place_of(node), "adopt"), NOTHING, message, hint)
 
 
-def _check_ephemeral(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
+def _check_ephemeral(topology: Topology, node: ProxmoxNode, vm: DeployedVm) -> Iterator[Finding]:
     """Reject detaching the disk for /var, which holds the data of etcd and of local volumes."""
-    vms = deployed_vms(state)
-    for node in map(vm_of, topology.nodes):
-        vm = vms.get(node.name)
-        if vm is None or node.ephemeral or node.hold or vm.is_replaced_by(node):
-            continue
-        for disk in vm.devices("disks"):
-            if disk.get("serial") == EPHEMERAL:
-                message = f"is missing, but /var of {node.name} is on its disk {disk['interface']}"
-                hint = (
-                    f"restore the key, or also give the node a new vmId and run `talos-stacks replace {node.name}`,"
-                    " which erases all its disks (docs/how-to/nodes.md#replace-a-machine)"
-                )
-                yield Finding.at((*topology.place_of(node), "ephemeral"), NOTHING, message, hint)
+    if node.ephemeral or node.hold:
+        return
+    for disk in vm.devices("disks"):
+        if disk.get("serial") == EPHEMERAL:
+            message = f"is missing, but /var of {node.name} is on its disk {disk['interface']}"
+            hint = (
+                f"restore the key, or also give the node a new vmId and run `talos-stacks replace {node.name}`,"
+                " which erases all its disks (docs/how-to/nodes.md#replace-a-machine)"
+            )
+            yield Finding.at((*topology.place_of(node), "ephemeral"), NOTHING, message, hint)
 
 
-def _check_controllers(topology: Topology, state: Sequence[Resource]) -> Iterator[Finding]:
+def _check_controller(topology: Topology, node: ProxmoxNode, vm: DeployedVm) -> Iterator[Finding]:
     """Reject a new volume on a VM whose SCSI controller hides the slot from Talos, as that of an imported VM can."""
     settings = settings_of(topology)
-    vms = deployed_vms(state)
-    for node in map(vm_of, topology.nodes):
-        vm = vms.get(node.name)
-        if vm is None or vm.is_replaced_by(node):
-            continue
-        controller = settings.scsi_controller_of(node) or vm.outputs.get("scsiHardware")
-        if not controller or controller in get_args(ScsiController):
-            continue
-        attached = {disk.get("interface") for disk in vm.devices("disks")}
-        for name in settings.volumes_of(node):
-            if interface_of(node.volumes[name]) not in attached:
-                message = (
-                    f"cannot be added to {node.name}: Talos would not find its disk on the controller {controller}"
-                )
-                hint = "set the node's scsiController to virtio-scsi-pci"
-                yield Finding.at((*topology.place_of(node), "volumes", name), NOTHING, message, hint)
+    controller = settings.scsi_controller_of(node) or vm.outputs.get("scsiHardware")
+    if not controller or controller in get_args(ScsiController):
+        return
+    attached = {disk.get("interface") for disk in vm.devices("disks")}
+    for name in settings.volumes_of(node):
+        if interface_of(node.volumes[name]) not in attached:
+            message = f"cannot be added to {node.name}: Talos would not find its disk on the controller {controller}"
+            hint = "set the node's scsiController to virtio-scsi-pci"
+            yield Finding.at((*topology.place_of(node), "volumes", name), NOTHING, message, hint)
 
 
 def rewires(update: pulumi.ResourceHookArgs) -> bool:

@@ -93,6 +93,12 @@ def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:
     return vms
 
 
+def kept_vms(topology: Topology, vms: Mapping[str, DeployedVm]) -> list[tuple[ProxmoxNode, DeployedVm]]:
+    """Return each node whose VM the stack file does not replace, with that VM."""
+    deployed = [(node, vms[node.name]) for node in map(vm_of, topology.nodes) if node.name in vms]
+    return [(node, vm) for node, vm in deployed if not vm.is_replaced_by(node)]
+
+
 def nodes_with_data_disks(state: Sequence[Resource]) -> set[str]:
     """Return the names of the nodes whose VMs have the disk of a volume, attached or not."""
     detached = StateIndex(state).outputs(tokens.PROXMOX_PLATFORM).get(DETACHED_DISKS) or {}

@@ -13,9 +13,8 @@ from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology
 from talos_stacks.topology.platforms.proxmox.settings import PciDevice, interface_of, key_of, serial_of
 
-from .deployed import DeployedVm, deployed_vms
+from .deployed import DeployedVm
 from .platform import Platform
-from .provider import vm_of
 
 
 def _volume_order(node: ProxmoxNode, deployed: DeployedVm | None) -> list[str]:
@@ -26,13 +25,10 @@ def _volume_order(node: ProxmoxNode, deployed: DeployedVm | None) -> list[str]:
     return [*kept, *(name for name in names.values() if name not in kept)]
 
 
-def check_changes(topology: Topology, state: Sequence[Mapping[str, Any]]) -> Iterator[Finding]:
+def check_changes(topology: Topology, node: ProxmoxNode, deployed: DeployedVm) -> Iterator[Finding]:
     """Yield an error for each change that would give a device the data or the MAC address of another one."""
-    vms = deployed_vms(state)
-    for node in map(vm_of, topology.nodes):
-        if (deployed := vms.get(node.name)) and not deployed.is_replaced_by(node):
-            yield from _check_volumes(node, deployed, topology.place_of(node))
-            yield from _check_macs(node, deployed, topology.place_of(node))
+    yield from _check_volumes(node, deployed, topology.place_of(node))
+    yield from _check_macs(node, deployed, topology.place_of(node))
 
 
 def _data_disks(deployed: DeployedVm | None) -> list[Mapping[str, Any]]:

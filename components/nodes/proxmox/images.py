@@ -30,14 +30,15 @@ class Images:
     def __init__(self, args: PlatformArgs, opts: pulumi.ResourceOptions) -> None:
         """``opts`` must depend on the pool, whose creation fails if another stack has it."""
         self._args, self._opts, self._settings = args, opts, settings_of(args.topology)
-        self._deployed = {name: file.inputs for name, file in StateIndex(args.state).recorded("File").items()}
-        self._ids = {name: str(file.id) for name, file in StateIndex(args.state).existing("File").items()}
+        state = StateIndex(args.state)
+        self._deployed = {name: file.inputs for name, file in state.recorded("File").items()}
+        self._ids = {name: str(file.id) for name, file in state.existing("File").items()}
         self._unchanged: dict[str, str | None] = {}
         """The ID of each registered file that this update does not download."""
         self.files: dict[str, download.File] = {}
         build = pulumi.ResourceHook("build a boot image", self._build)
         self._hooks = pulumi.ResourceHookBinding(before_create=[build])
-        for name, file in StateIndex(args.state).recorded("File").items():
+        for name, file in state.recorded("File").items():
             if file.inputs["nodeName"] in args.outage.offline and file.urn not in args.outage.urns:
                 self._keep(name)
 

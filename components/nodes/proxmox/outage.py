@@ -85,7 +85,7 @@ async def find_outage(args: OutageArgs) -> tuple[HostOutage, list[Finding]]:
     recorded = stale_vms(state)
     unknown = HostOutage(stale_vms=recorded)
     has_vms = bool(recorded or state.recorded("VmLegacy"))
-    client = await open_client(settings_of(args.topology), args.config, args.state) if has_vms else None
+    client = await open_client(settings_of(args.topology), args.config, state) if has_vms else None
     if client is None:
         return unknown, []
     try:

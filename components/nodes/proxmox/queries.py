@@ -1,6 +1,6 @@
 """Ask Proxmox VE about the stack's VMs. The provider has no function for a VM's lock, protection or disks."""
 
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
 from typing import TypeVar
 
@@ -10,7 +10,7 @@ from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
 from talos_stacks.engine.stack_errors import credential_hints
 from talos_stacks.platforms.clients import platform_client, proxmox_login
 from talos_stacks.platforms.proxmox.guests import LeavingVms
-from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 
 from .deployed import DeployedVm
@@ -29,17 +29,12 @@ class Queries:
         config: pulumi.Config,
         vms: Mapping[str, DeployedVm],
         provider: pulumi.ProviderResource,
-        state: Sequence[Resource],
+        state: StateIndex,
     ) -> None:
         self._vms, self._provider = vms, provider
         self._settings, self._config = settings, config
         self._open_client = partial(open_client, settings, config, state)
         self.observations = Observations(self._open_client)
-
-    async def is_online(self, host: str) -> bool | None:
-        """Return whether a host is an online member of the Proxmox cluster, or None if that is unknown."""
-        hosts = await self.ask(f"whether {host} is online", Client.hosts)
-        return None if hosts is None else hosts.get(host, False)
 
     async def is_running(self, name: str, host: str = "") -> bool | None:
         """Return whether a VM's QEMU process exists on ``host`` or that in the state, or None without an answer."""
@@ -91,10 +86,10 @@ def warn_without_token(subject: str) -> None:
     pulumi.log.warn(f"could not check {subject}: {API_TOKEN} is not set to an API token")
 
 
-async def open_client(settings: ProxmoxSettings, config: pulumi.Config, state: Sequence[Resource]) -> Client | None:
+async def open_client(settings: ProxmoxSettings, config: pulumi.Config, state: StateIndex) -> Client | None:
     """Return a client, or None without an API token. A program that passes its own provider may have none."""
     if token := await _read_token(config):
-        return platform_client(proxmox_login(settings, token), StateIndex(state))
+        return platform_client(proxmox_login(settings, token), state)
     return None
 
 

@@ -23,7 +23,7 @@ from talos_stacks.state.update_records import needs_refresh
 from talos_stacks.topology import ProxmoxNode, Topology
 from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, interface_of, key_of, serial_of
 
-from .deployed import DeployedVm
+from .deployed import DeployedVm, kept_vms
 from .disks import DetachedDisks, DriveChanges, WantedDisk, taken_slots
 from .identity import identity_problem
 from .provider import settings_of, vm_of
@@ -60,8 +60,7 @@ class SharedVms:
         self._vms = vms
         self._queries = queries
         self._state = state
-        nodes = map(vm_of, topology.nodes)
-        self._kept = [node for node in nodes if node.name in vms and not vms[node.name].is_replaced_by(node)]
+        self._kept = [node for node, _ in kept_vms(topology, vms)]
         self.detached = DetachedDisks(state, {node.name for node in self._kept})
         self.shared: dict[str, SharedVm] = {}
         self.differences: dict[str, list[Finding]] = {}

@@ -117,7 +117,7 @@ class ReturningHosts:
 
     def __init__(self, args: PlatformArgs) -> None:
         self._args = args
-        state = StateIndex(args.state)
+        self._state = state = StateIndex(args.state)
         self._pool = state.outputs("PoolLegacy").get("poolId")
         self._uuids = stale_uuids(state, args.outage.stale_vms)
         self._old_vms: dict[int, str] = {}
@@ -135,7 +135,7 @@ class ReturningHosts:
         )
 
     async def _stop_old_vms(self, args: pulumi.ResourceHookArgs) -> None:
-        client = await open_client(settings_of(self._args.topology), self._args.config, self._args.state)
+        client = await open_client(settings_of(self._args.topology), self._args.config, self._state)
         if client is None:  # Without a token, no update gives up a VM.
             return
         try:

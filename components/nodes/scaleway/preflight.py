@@ -82,13 +82,11 @@ async def _check_instances(
     topology: Topology, deployed: Deployed, localities: Collection[Locality], key: pulumi.Output[str]
 ) -> list[Finding]:
     """Compare the new nodes with the project's Instances in the cluster's zones."""
-    errors: list[Finding] = []
-    nodes = [instance_of(node) for node in topology.nodes]
-    new = [node for node in nodes if node.name not in deployed.servers]
-    if new:
-        servers = await query(key, "existing Instances", partial(_servers, localities)) or {}
-        errors += [error for node in new for error in _check_new_node(topology, node, deployed, servers)]
-    return errors
+    new = [instance_of(node) for node in topology.nodes if node.name not in deployed.servers]
+    if not new:
+        return []
+    servers = await query(key, "existing Instances", partial(_servers, localities)) or {}
+    return [error for node in new for error in _check_new_node(topology, node, deployed, servers)]
 
 
 async def _servers(localities: Collection[Locality], client: Client) -> dict[str, ScalewayInstance]:

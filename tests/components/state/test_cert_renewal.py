@@ -60,7 +60,7 @@ def state(issued: datetime) -> list[dict[str, Any]]:
 def test_rotated_client_certificates_are_renewed_everywhere_in_the_state() -> None:
     renewal = CertRenewal()
     migrated = renewal.migrate(pulumi.StateMigrationArgs("urn", state(LONG_AGO)))
-    assert renewal.has_renewed and migrated is not None
+    assert renewal.renewed and migrated is not None
     rotated, applied = migrated.new_state
     talos, kubernetes = (json.loads(rotated["outputs"][f"{kind}Client"]["plaintext"]) for kind in CA_KINDS)
     assert all(certificate_expiry(client["crt"]) > NOW + timedelta(days=364) for client in (talos, kubernetes))
@@ -72,7 +72,7 @@ def test_rotated_client_certificates_are_renewed_everywhere_in_the_state() -> No
 
 def test_fresh_certificates_are_not_renewed() -> None:
     renewal = CertRenewal()
-    assert renewal.migrate(pulumi.StateMigrationArgs("urn", state(NOW))) is None and not renewal.has_renewed
+    assert renewal.migrate(pulumi.StateMigrationArgs("urn", state(NOW))) is None and not renewal.renewed
 
 
 def test_renewal_waits_for_the_end_of_an_unfinished_update_unless_the_certificate_expires_soon() -> None:

@@ -2,12 +2,14 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import MACHINE_SECRETS, StateReader
+from talos_stacks.components.state.previous import StateReader
+
+from talos_stacks.core import tokens
 
 
 @pytest.mark.parametrize(("outputs", "has_secrets"), [({"machineSecrets": {}}, True), ({}, False)])
 def test_wrapped_migration_stores_the_state_and_keeps_its_result(outputs, has_secrets):
-    previous, resources = StateReader(), [{"type": MACHINE_SECRETS, "outputs": outputs}]
+    previous, resources = StateReader(), [{"type": tokens.SECRETS, "outputs": outputs}]
     result = pulumi.StateMigrationResult([])
     assert previous.read_during(lambda _: result)(pulumi.StateMigrationArgs("urn", resources)) is result
     assert previous.resources == resources and previous.has_secrets is has_secrets

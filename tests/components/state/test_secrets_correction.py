@@ -10,7 +10,7 @@ import pulumi
 import pytest
 from cryptography import x509
 from talos_stacks.components.state import migrations
-from talos_stacks.components.state.migrations import correct_secrets
+from talos_stacks.components.state.migrations import SecretsCorrection
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.core import tokens
@@ -42,7 +42,8 @@ def stored_secrets():
 def corrected(source, *recorded, stack="kubeadm"):
     """Return the outputs of the secrets after the state migration, or None if it changes nothing."""
     state = [stored_secrets(), *map(entry, recorded)]
-    result = correct_secrets(load(valid(stack) if stack else valid()), source, pulumi.StateMigrationArgs("urn", state))
+    correction = SecretsCorrection(load(valid(stack) if stack else valid()), source)
+    result = correction.migrate(pulumi.StateMigrationArgs("urn", state))
     if result is None:
         return None
     assert SIGNATURE_KEY in result.new_state[0]["outputs"]["machineSecrets"]
