@@ -37,7 +37,7 @@ from talos_stacks.state.update_records import FINISHED, TARGETS, BegunUpdate, Ta
 from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT
 from tests.lifecycle.node.outages import run
-from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
+from tests.lifecycle.workload.workloads import REBOOT, add_shop, new_gate
 from tests.memory_cluster.errors import HttpError
 from tests.memory_cluster.storage import Ceph
 from tests.state.replacement import entry

@@ -14,7 +14,7 @@ from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.components.rollout.workload_updates import errors_of, has_changed, reboot
 from tests.lifecycle.node.outages import NEW_VERSION, run
-from tests.lifecycle.node.workloads import POOL, join_again
+from tests.lifecycle.workload.workloads import POOL, join_again
 from tests.memory_cluster.calls import ALWAYS
 
 pytestmark = pytest.mark.slow

@@ -36,7 +36,7 @@ from talos_stacks.state.report import OpenRecord, ProgramReport
 from talos_stacks.state.update_records import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
-from tests.lifecycle.node.workloads import REBOOT, add_shop, new_gate
+from tests.lifecycle.workload.workloads import REBOOT, add_shop, new_gate
 from tests.memory_cluster.errors import HttpError
 
 RECORD = OpenRecord("w1", Work.WORKLOADS, "the shop is missing", "revert the change")

@@ -11,7 +11,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.rotation.apply import RollingRestart
-from tests.lifecycle.node.workloads import add_shop
+from tests.lifecycle.workload.workloads import add_shop
 
 OLD, NEW = (f"ghcr.io/siderolabs/kubelet:v1.35.{patch}" for patch in (1, 2))
 

@@ -4,7 +4,7 @@ import tracemalloc
 
 import pytest
 
-from tests.lifecycle.node.workloads import REBOOT, new_gate
+from tests.lifecycle.workload.workloads import REBOOT, new_gate
 
 pytestmark = pytest.mark.slow
 

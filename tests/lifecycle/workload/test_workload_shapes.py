@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from tests.lifecycle.node.workloads import REBOOT, add_shop, break_network, change, damage, evict, failure, new_gate
+from tests.lifecycle.workload.workloads import REBOOT, add_shop, break_network, change, damage, evict, failure, new_gate
 
 
 def pod_on(memory, controller, node):

@@ -7,7 +7,7 @@ from talos_stacks.clients.kubernetes.controllers import Controller
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.workload.baseline import Loss, _max_unavailable, read_baselines
 from talos_stacks.lifecycle.workload.shortfalls import NO_NODE, ChangedNode, ReadyPods, ShortfallSearch
-from tests.lifecycle.node.workloads import POOL, evict
+from tests.lifecycle.workload.workloads import POOL, evict
 
 KINDS = ["Deployment", "StatefulSet", "DaemonSet"]
 WORKERS = ["w1", "w2", "w3", "w4"]

@@ -12,7 +12,7 @@ from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.lifecycle.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from tests.lifecycle.node.outages import raise_alarm
-from tests.lifecycle.node.workloads import (
+from tests.lifecycle.workload.workloads import (
     POOL,
     REBOOT,
     add_shop,

@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from tests.lifecycle.node.outages import raise_alarm, refusal, run
-from tests.lifecycle.node.workloads import add_shop, damage, join_again, new_gate
+from tests.lifecycle.workload.workloads import add_shop, damage, join_again, new_gate
 
 RETIRING = {"retiring": ("w1", "w2")}
 

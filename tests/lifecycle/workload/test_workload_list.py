@@ -11,7 +11,7 @@ from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.lifecycle.workload.spec import WorkloadCheck
 from tests.lifecycle.node.outages import refusal, run
-from tests.lifecycle.node.workloads import REBOOT, add_shop, break_network, damage, evict, new_gate
+from tests.lifecycle.workload.workloads import REBOOT, add_shop, break_network, damage, evict, new_gate
 from tests.memory_cluster.errors import HttpError, RpcError
 
 CONFIG = Change(["config"])
