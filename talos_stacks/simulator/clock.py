@@ -1,7 +1,10 @@
-"""The simulated clock, which runs faster than real time."""
+"""The simulated clock, which runs faster than real time, and work that repeats in real time."""
 
 import asyncio
+import threading
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 
 class Clock:
@@ -28,3 +31,21 @@ class Clock:
     async def sleep(self, seconds: float, *, at_least: float = 0.0) -> None:
         """Sleep for simulated ``seconds``, but ``at_least`` this many real seconds."""
         await asyncio.sleep(self.real(seconds, at_least=at_least))
+
+
+@contextmanager
+def repeating(work: Callable[[], None], seconds: float) -> Iterator[None]:
+    """Call a function in a thread, with a pause of real seconds before each call, for the duration of the block."""
+    stopped = threading.Event()
+
+    def repeat() -> None:
+        while not stopped.wait(seconds):
+            work()
+
+    thread = threading.Thread(target=repeat, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        stopped.set()
+        thread.join()

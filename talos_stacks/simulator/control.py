@@ -52,9 +52,9 @@ def list_machines(*, at: Path | str | None = None) -> list[dict[str, Any]]:
     return result
 
 
-def create_machine(hardware: Mapping[str, Any], *, power: bool = True, at: Path | str | None = None) -> dict[str, Any]:
+def create_machine(hardware: Mapping[str, Any], *, at: Path | str | None = None) -> dict[str, Any]:
     """Create a machine and start booting it, unless it waits for its BMC. Return its description at once."""
-    result: dict[str, Any] = call("create", hardware=dict(hardware), power=power, at=at)
+    result: dict[str, Any] = call("create", hardware=dict(hardware), at=at)
     return result
 
 
@@ -67,21 +67,6 @@ def set_power(name: str, state: str, *, at: Path | str | None = None) -> dict[st
     """Power a machine ``on`` or ``off``, or ``cycle`` it without a shutdown."""
     result: dict[str, Any] = call("power", machine=name, state=state, at=at)
     return result
-
-
-def set_disks(name: str, disks: list[dict[str, Any]], *, at: Path | str | None = None) -> None:
-    """Replace the disks of a machine, if it exists. The first is the system disk."""
-    call("disks", machine=name, disks=disks, at=at)
-
-
-def set_address(name: str, address: str, *, at: Path | str | None = None) -> None:
-    """Change the address that a machine, if it exists, gets from its platform or from DHCP."""
-    call("address", machine=name, address=address, at=at)
-
-
-def set_user_data(name: str, text: str, *, at: Path | str | None = None) -> None:
-    """Change the user data of a machine, if it exists."""
-    call("user-data", machine=name, text=text, at=at)
 
 
 def start_bmcs(*, at: Path | str | None = None) -> dict[str, str]:

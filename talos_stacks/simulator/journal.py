@@ -1,7 +1,6 @@
 """The journal: the lab's events in order, as JSON lines, with secrets redacted."""
 
 import base64
-import binascii
 import json
 from collections.abc import Callable, Iterable
 from enum import StrEnum
@@ -271,12 +270,9 @@ class Journal:
         return redact_private_keys(text)
 
 
-def _decode(value: str) -> str:
+def _decoded_lines(value: str) -> list[str]:
     try:
-        return base64.b64decode(value + "=" * (-len(value) % 4), validate=True).decode()
-    except (binascii.Error, UnicodeDecodeError, ValueError):
-        return ""
-
-
-def _decoded_lines(value: str) -> tuple[str, ...]:
-    return tuple(line for line in _decode(value).splitlines() if len(line) >= 32 and not line.startswith("-----"))
+        text = base64.b64decode(value + "=" * (-len(value) % 4), validate=True).decode()
+    except ValueError:  # It is not base64, or not text.
+        return []
+    return [line for line in text.splitlines() if len(line) >= 32 and not line.startswith("-----")]

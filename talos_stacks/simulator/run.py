@@ -6,6 +6,7 @@ import os
 import re
 import secrets
 import shutil
+import ssl
 import tempfile
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -145,6 +146,12 @@ class Run:
         if not self.passphrase.exists():
             self.passphrase.touch(mode=0o600)
             self.passphrase.write_text(secrets.token_urlsafe(24), encoding="utf-8")
+
+    def server_context(self) -> ssl.SSLContext:
+        """Return a TLS context with the certificate that the simulator has issued for all simulated services."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.folder / "factory.pem")
+        return context
 
     def remove(self) -> None:
         """Delete the lab's folder and socket."""

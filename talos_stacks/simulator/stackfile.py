@@ -9,6 +9,7 @@ Validation is the program's job, so invalid content is skipped here.
 
 import itertools
 import re
+import sys
 import uuid
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
@@ -312,7 +313,7 @@ class StackFile:
     @property
     def factory_port(self) -> int:
         """The port of the Image Factory."""
-        return _port(self.factory) or (80 if self.factory.startswith("http://") else 443)
+        return _port(self.factory) or (80 if self.factory.startswith("http://") else HTTPS)
 
     @property
     def listeners(self) -> Iterator[tuple[str, int]]:
@@ -351,6 +352,11 @@ class StackFile:
             for machine in described
             for name in [machine["name"]]
         ]
+
+    def command(self, *arguments: str) -> list[str]:
+        """Return the command line that runs a command of this installation's talos-stacks on the stack."""
+        selection = ["--project", str(self.path.parent), "--stack", self.name]
+        return [sys.executable, "-P", "-m", "talos_stacks.cli", *arguments, *selection]
 
     def _inventory(self) -> dict[str, Record]:
         names = {str(parse_address(node["address"])): str(node["name"]) for node in self.nodes}

@@ -3,10 +3,8 @@
 import asyncio
 import contextlib
 import re
-import ssl
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
-from pathlib import Path
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
@@ -14,7 +12,6 @@ from talos_stacks.simulator.cloud import proxmox_vms
 from talos_stacks.simulator.cloud.proxmox_vms import Vms
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import power, session, site, volumes
-from talos_stacks.simulator.fake_providers.proxmoxve.session import is_valid_token
 from talos_stacks.simulator.fake_providers.proxmoxve.site import ApiError, missing_permission
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError
@@ -93,7 +90,7 @@ class Api:
     async def answer(self, request: Request) -> Response:
         """Handle a request. Any well-formed API token is accepted until it is revoked."""
         scheme, _, token = request.headers.get("authorization", "").partition("=")
-        if scheme != "PVEAPIToken" or not is_valid_token(self._store, token):
+        if scheme != "PVEAPIToken" or not session.is_valid_token(self._store, token):
             return Response(HTTPStatus.UNAUTHORIZED)
         state = self._store.read()
         route = f"{request.method} {urlsplit(request.path).path.removeprefix('/api2/json')}"
@@ -150,7 +147,7 @@ class Api:
             return [_guest(state, number) for number in state["vms"]]
         if route == "GET /cluster/options":
             options = {} if site.lacks_privilege("Sys.Audit") else site.datacenter_options()
-            return {**options, "allowed-tags": session.allowed(state)}
+            return {**options, "allowed-tags": session.allowed_tags(state)}
         if route == "GET /cluster/mapping/pci":
             mappings = site.pci_mappings(self._cluster()).items()
             return [{"id": name, "map": [f"node={host}" for host in hosts]} for name, hosts in mappings]
@@ -181,12 +178,11 @@ def _guest(state: State, number: str) -> dict[str, Any]:
     return guest | {key: value for key, value in optional.items() if value}
 
 
-async def serve(run: Run, certificate: Path, *stacks: StackFile) -> None:
+async def serve(run: Run, *stacks: StackFile) -> None:
     """Listen at the stacks' endpoints. Without an isolated network, listen on a free loopback port instead."""
     store = Store(run.folder / "proxmox.json")
     api = Api(store, lambda: read(run.stack, run.project).cluster, SimulatorClient(run.socket))
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(certificate)
+    context = run.server_context()
     server = HttpServer(api.answer)
     if run.settings()["sealed"]:
         for address, port in {(stack.cloud_address, stack.cloud_port) for stack in stacks if stack.cloud_api}:

@@ -183,7 +183,7 @@ def _write(state: State, vm: Entry, parameters: Parameters) -> None:
     store.check_idle(vm)
     if "tags" in parameters:
         new = sorted(set(_split(parameters["tags"])))
-        session.check(state, vm["has"].get("tags") or (), new)
+        session.check_tags(state, vm["has"].get("tags") or (), new)
         vm["has"]["tags"] = new
     for key in _split(parameters.get("revert", "")):
         vm.get("pending", {}).pop(key, None)

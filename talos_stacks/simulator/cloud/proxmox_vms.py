@@ -11,7 +11,6 @@ from talos_stacks.simulator.cloud import proxmox_config
 from talos_stacks.simulator.cloud.proxmox_config import Parameters, Work
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import power, site, store, vm_migration, vm_update
-from talos_stacks.simulator.fake_providers.proxmoxve.power import describe_disks, is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.site import ApiError, missing_permission
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
@@ -141,14 +140,14 @@ class Vms:
                 vm["running"] = marked_running
         if self._machines and vm["machine"]:
             if vm["has"]["disks"] and vm["has"]["disks"] != disks:
-                described = describe_disks(vm["has"]["disks"], vm["has"]["scsiHardware"])
+                described = power.describe_disks(vm["has"]["disks"], vm["has"]["scsiHardware"])
                 await self._machines.set_disks(vm["uuid"], described)
             if runs != was_running:
                 await self._machines.power(vm["uuid"], "on" if runs else "off")
         return result
 
     async def _is_running(self, vm: Mapping[str, Any]) -> bool:
-        return await is_running(vm, self._machines) if self._machines else bool(vm["running"])
+        return await power.is_running(vm, self._machines) if self._machines else bool(vm["running"])
 
 
 def _prepare(state: State, number: str, route: str, parameters: Parameters) -> tuple[str, Work]:

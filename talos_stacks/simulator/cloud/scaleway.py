@@ -1,8 +1,6 @@
 """The part of Scaleway's API that the program and the fake provider call directly."""
 
-import asyncio
 import json
-import ssl
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -13,9 +11,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from talos_stacks.simulator import control
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
+from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.scaleway.resource import derived_uuid, uuid_of
 from talos_stacks.simulator.fake_providers.scaleway.server import describe_disks
 from talos_stacks.simulator.fake_providers.scaleway.server_types import TYPES, find_type
@@ -47,7 +45,7 @@ _PAGE_SIZE = 50
 
 
 def describe(resource_id: str, inventory: Inventory) -> dict[str, Any]:
-    """Return the API object of a resource of one of the ``KINDS``."""
+    """Return the API object of a resource of one of the ``_KINDS``."""
     entry, is_used = inventory[resource_id], bool(dependents(inventory, resource_id))
     common = {"id": uuid_of(resource_id), "tags": entry.get("tags", [])}
     match entry["kind"]:
@@ -153,7 +151,7 @@ class Volumes:
     async def _update_machine(self, server_id: str) -> Response:
         if self._lab.exists():
             disks = describe_disks(server_id, self._store.read()["things"])
-            await asyncio.to_thread(control.set_disks, uuid_of(server_id), disks, at=self._lab)
+            await SimulatorClient(self._lab).set_disks(uuid_of(server_id), disks)
         return Response.of({})
 
 
@@ -210,7 +208,7 @@ class Gateways:
         existing: Sequence[Gateway] = (),
     ) -> None:
         self._existing = existing
-        self._inventory_file = run.folder / "scaleway.json"  # written by the fake provider
+        self._store = inventory_store(run)
         self._external, self._journal = external, journal
         self._firewalls = firewalls
         self._rules: dict[str, tuple[Gateway, dict[str, Any]]] = {}
@@ -239,14 +237,10 @@ class Gateways:
             case "DELETE", ["pat-rules", rule_id] if rule_id in self._rules:
                 self._close_port(rule_id)
                 return Response(HTTPStatus.NO_CONTENT)
-        return Response.of({"message": "resource is not found"}, HTTPStatus.NOT_FOUND)
+        return _NOT_FOUND
 
     def _list_gateways(self) -> list[Gateway]:
-        inventory = (
-            json.loads(self._inventory_file.read_text(encoding="utf-8"))["things"]
-            if self._inventory_file.exists()
-            else {}
-        )
+        inventory = self._store.read()["things"]
         created = [
             Gateway(gateway_id.rpartition("/")[2], inventory[address]["name"], gateway_id.partition("/")[0])
             for gateway_id, entry in inventory.items()
@@ -437,12 +431,10 @@ async def serve(
     """
     versions = (stack, upcoming or stack)
     external = ExternalNetwork(network)
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(run.folder / "factory.pem")
     clusters = [version.cluster for version in versions]
     firewalls = partial(is_admitted, run, simulation)
     api = Api(run, Gateways(run, external, simulation.journal, firewalls, _existing_gateways(clusters)), clusters)
-    await HttpServer(api.answer).listen(SCALEWAY_ADDRESS, HTTPS, context)
+    await HttpServer(api.answer).listen(SCALEWAY_ADDRESS, HTTPS, run.server_context())
     listeners = {(address, version.endpoint_port) for version in versions for address in version.managed_load_balancers}
     for address, port in listeners:
         await ScalewayLoadBalancer(inventory_store(run), address, port).listen(address, port)

@@ -5,7 +5,7 @@ import contextlib
 import os
 import re
 import uuid
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -29,16 +29,21 @@ class Cloud:
     """The environment variable with its quotas by kind, such as ``hosts=2,server=10``."""
 
     def __init__(
-        self,
-        machines: SimulatorClient,
-        store: Store | None = None,
-        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = dict,
+        self, machines: SimulatorClient, store: Store | None = None, preexisting: Callable[[], Inventory] | None = None
     ) -> None:
-        """``store`` defaults to the lab's inventory file. ``preexisting`` returns resources that no stack creates."""
+        """``preexisting`` returns the resources that no stack creates. It and ``store`` default to the lab's."""
         self._updating_disks = asyncio.Lock()
         self.machines = machines
         self._store = store or Store(self.name, ("things",))
-        self._preexisting = preexisting
+        self._preexisting = preexisting or self._preexisting_in_lab
+
+    def preexisting_in(self, stack: StackFile) -> Inventory:
+        """Return the resources that a stack file refers to, and that exist before any update."""
+        raise NotImplementedError
+
+    def _preexisting_in_lab(self) -> Inventory:
+        layers = stack.deploy_order if (stack := lab_stack()) else ()
+        return {resource_id: entry for layer in layers for resource_id, entry in self.preexisting_in(layer).items()}
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Return the errors in a provider configuration."""
@@ -97,15 +102,14 @@ def lab_stack() -> StackFile | None:
         return None
 
 
-def preexisting(extract: Callable[[StackFile], Inventory]) -> Inventory:
-    """Return the preexisting resources that ``extract`` finds in the lab's stack files, or {} outside a lab."""
-    layers = stack.deploy_order if (stack := lab_stack()) else ()
-    return {resource_id: entry for layer in layers for resource_id, entry in extract(layer).items()}
-
-
 def dependents(inventory: Inventory, resource_id: str, kind: str | None = None) -> list[dict[str, Any]]:
     """Return the resources that depend on a resource, optionally only those of one kind."""
     return [entry for entry in inventory.values() if resource_id in entry["uses"] and kind in (None, entry["kind"])]
+
+
+def dependent_ids(inventory: Inventory, resource_id: str, kind: str) -> list[str]:
+    """Return the IDs of the resources of one kind that depend on a resource."""
+    return [key for key, entry in inventory.items() if entry["kind"] == kind and resource_id in entry["uses"]]
 
 
 class CloudResource(Resource):
@@ -139,10 +143,6 @@ class CloudResource(Resource):
         """Return whether the API of a resource's location finds another resource."""
         return True
 
-    def outputs(self, resource_id: str, planned: Properties) -> Properties:
-        """Return the values that the cloud assigned."""
-        return {}
-
     def new_id(self, planned: Properties) -> str:
         """Return the id for a new resource."""
         return self._cloud.generate_id(planned)
@@ -156,7 +156,7 @@ class CloudResource(Resource):
             if quota is not None and count >= quota:
                 raise ProviderError(f"quota exceeded for {self.kind}: requested 1, but already used {count} of {quota}")
             self._store(resource_id, planned, inventory)
-        return resource_id, {**planned, **self.outputs(resource_id, planned)}
+        return resource_id, dict(planned)
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Return the state if the resource still exists."""
@@ -172,15 +172,8 @@ class CloudResource(Resource):
         if entry.get("kind") != self.kind:
             raise ProviderError(f"{self.kind} {resource_id} could not be found")
         properties = {"name": entry["name"], **entry.get("state", {})}
-        properties |= (
-            self.outputs(resource_id, {**dict.fromkeys(self.computed, UNKNOWN), **properties})
-            if self.importable
-            else {}
-        )
-        return resource_id, {
-            **location,
-            **{name: value for name, value in properties.items() if name in self.schema.outputs},
-        }
+        reported = {name: value for name, value in properties.items() if name in self.schema.outputs}
+        return resource_id, location | reported
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the resource."""

@@ -123,15 +123,15 @@ class SimulatorClient:
 
     async def set_disks(self, uuid: str, disks: list[dict[str, Any]]) -> None:
         """Replace the disks of a machine, if it exists. The first is the system disk."""
-        await self._send(control.set_disks, uuid, disks)
+        await self._send(control.call, "disks", machine=uuid, disks=disks)
 
     async def set_address(self, uuid: str, address: str) -> None:
         """Change the address that a machine, if it exists, gets from its platform."""
-        await self._send(control.set_address, uuid, address)
+        await self._send(control.call, "address", machine=uuid, address=address)
 
     async def set_user_data(self, uuid: str, text: str) -> None:
         """Change the user data of a machine, if it exists."""
-        await self._send(control.set_user_data, uuid, text)
+        await self._send(control.call, "user-data", machine=uuid, text=text)
 
     async def set_connected(self, uuid: str, *, is_connected: bool) -> None:
         """Make a machine's Talos API reachable or not, as its place on the platform's network does."""
@@ -145,8 +145,8 @@ class SimulatorClient:
         """Return whether a machine has power. Talos may have shut it down."""
         return any(item["uuid"] == uuid and item["stage"] != "off" for item in await self._send(control.list_machines))
 
-    async def _send(self, request: Any, *arguments: Any) -> Any:
+    async def _send(self, request: Any, *arguments: Any, **fields: Any) -> Any:
         try:
-            return await asyncio.to_thread(request, *arguments, at=self._socket)
+            return await asyncio.to_thread(request, *arguments, at=self._socket, **fields)
         except control.ControlError as error:
             raise ProviderError(f"the simulator request failed: {error}") from error

@@ -42,7 +42,7 @@ async def warn(message: str) -> None:
 
 
 class Resource:
-    """A resource type. Subclasses implement at least ``plan``, ``create`` and ``update``."""
+    """A resource type. Subclasses implement at least ``create``."""
 
     schema: ResourceSchema
     #: The version of the Terraform schema. The state has it unless it is 0.
@@ -50,7 +50,7 @@ class Resource:
     #: The properties whose change replaces the resource.
     replaced_by: frozenset[str] = frozenset()
     #: Whether the real resource is written with Terraform's plugin SDK, and not with its plugin framework. Only then do
-    #: ``bridge`` and ``terraform`` apply, and a failed update returns the planned values as outputs.
+    #: the rules in ``terraform`` apply, and a failed update returns the planned values as outputs.
     uses_plugin_sdk = False
     #: The defaults that Check adds, by a path without list indexes, such as ``disks.aio``. It adds no false, zero or
     #: empty string. The default of a block is an object or a list, or None for a single block that defaults to none.
@@ -70,7 +70,7 @@ class Resource:
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Return the state after applying ``inputs``. ``state`` is None for a new resource."""
-        raise NotImplementedError
+        return inputs
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Return those of the ``changed`` properties that need a replacement."""
@@ -93,8 +93,8 @@ class Resource:
         return inputs
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the resource, and return its new state."""
-        raise NotImplementedError
+        """Update the resource, and return its new state. The default changes only the state."""
+        return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the resource. The default does nothing, like many real resources."""

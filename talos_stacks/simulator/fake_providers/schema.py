@@ -69,9 +69,9 @@ class Failure:
     reason: str
 
 
-def check_properties(properties: Mapping[str, Property], values: Mapping[str, Value], path: str = "") -> list[Failure]:
+def check_properties(properties: Mapping[str, Property], values: Mapping[str, Value]) -> list[Failure]:
     """Return all errors in ``values``: unknown properties, missing required ones and wrong types."""
-    return list(_check_object(properties, values, path))
+    return list(_check_object(properties, values, ""))
 
 
 def _check_object(properties: Mapping[str, Property], values: Mapping[str, Value], path: str) -> Iterator[Failure]:

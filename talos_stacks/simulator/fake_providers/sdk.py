@@ -16,6 +16,7 @@ import textwrap
 import types
 import typing
 from collections.abc import Callable, Iterator, Mapping
+from functools import cache
 from importlib import resources
 from typing import Any
 
@@ -28,7 +29,6 @@ NestedSecrets = frozenset[tuple[str, str]]
 _SCALARS: Mapping[Any, str] = {str: "string", bool: "boolean", int: "integer", float: "number", Any: "any"}
 # Pulumi's ``Input`` has forward references to these. ``_flatten`` drops the union members that use them.
 _NAMES = {"Output": pulumi.Output, "T": type(None)}
-_objects: dict[tuple[type, NestedSecrets], ObjectOf] = {}
 _UNIONS = (typing.Union, types.UnionType)
 
 
@@ -37,10 +37,9 @@ def plugin_version(sdk: types.ModuleType) -> str:
     return str(json.loads((resources.files(sdk) / "pulumi-plugin.json").read_text(encoding="utf-8"))["version"])
 
 
-def resource_schema(
-    resource: type[pulumi.Resource], args: type, secrets: NestedSecrets = frozenset()
-) -> ResourceSchema:
+def resource_schema(resource: type[pulumi.Resource], secrets: NestedSecrets = frozenset()) -> ResourceSchema:
     """Read a schema from a resource class and its ``…Args`` class. Raises TypeError if they are not generated code."""
+    args = getattr(sys.modules[resource.__module__], f"{resource.__name__}Args")
     tree = _parse(resource._internal_init)  # type: ignore[attr-defined]
     token = _first_argument(tree, "__init__")
     secret_outputs = _secret_outputs(tree)
@@ -91,11 +90,9 @@ def _type(hint: Any, secrets: NestedSecrets) -> Type:
     raise TypeError(f"unsupported annotation in the generated SDK: {hint}")
 
 
+@cache
 def _object(cls: type, secrets: NestedSecrets) -> ObjectOf:
-    cached = _objects.get((cls, secrets))
-    if cached is None:
-        cached = _objects[cls, secrets] = ObjectOf(_schema_name(cls), _properties(cls, secrets, frozenset()))
-    return cached
+    return ObjectOf(_schema_name(cls), _properties(cls, secrets, frozenset()))
 
 
 def _flatten(hint: Any) -> tuple[Any, ...]:

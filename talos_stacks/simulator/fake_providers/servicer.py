@@ -4,6 +4,7 @@ Every failure becomes a one-line error. An unexpected exception is reported by t
 which could contain a secret.
 """
 
+# ruff: noqa: N802 - Pulumi's protocol names the methods
 import asyncio
 import contextlib
 import json
@@ -11,17 +12,18 @@ import sys
 import traceback
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
-from typing import Any, NoReturn
+from functools import partial
+from typing import Any
 
 import grpc
 from google.protobuf import empty_pb2
 from google.protobuf.struct_pb2 import Struct
-from pulumi.runtime.proto import plugin_pb2, provider_pb2, provider_pb2_grpc, status_pb2
+from pulumi.runtime.proto import plugin_pb2, provider_pb2_grpc, status_pb2
 from pulumi.runtime.proto import provider_pb2 as proto
 
 from talos_stacks.engine.plugin.process import EngineLog, engine_address, serve_plugin
 from talos_stacks.simulator import control
-from talos_stacks.simulator.fake_providers import terraform
+from talos_stacks.simulator.fake_providers import terraform, values
 from talos_stacks.simulator.fake_providers.resource import (
     PartialCreateError,
     Provider,
@@ -36,8 +38,6 @@ from talos_stacks.simulator.fake_providers.values import (
     changed_properties,
     decode,
     encode,
-    has_unknown,
-    normalized,
     without_nulls,
 )
 from talos_stacks.state import urn_name, urn_type
@@ -63,7 +63,7 @@ class InitError(ProviderError):
     def __init__(self, message: str, resource_id: str, outputs: Struct) -> None:
         super().__init__(message)
         self.status = status_pb2.Status(code=grpc.StatusCode.UNKNOWN.value[0], message=message)
-        detail = provider_pb2.ErrorResourceInitFailed(id=resource_id, properties=outputs, reasons=[message])
+        detail = proto.ErrorResourceInitFailed(id=resource_id, properties=outputs, reasons=[message])
         self.status.details.add().Pack(detail)
 
 
@@ -81,18 +81,14 @@ class Call:
         if isinstance(error, InitError):
             self._context.set_trailing_metadata((("grpc-status-details-bin", error.status.SerializeToString()),))
         if isinstance(error, ProviderError):
-            await self._abort(grpc.StatusCode.UNKNOWN, str(error))
+            await self._context.abort(grpc.StatusCode.UNKNOWN, str(error))
         if isinstance(error, Exception) and not isinstance(error, grpc.aio.AbortError):
             frame = traceback.extract_tb(error.__traceback__)[-1]
             location = f"{frame.filename.rsplit('/', 1)[-1]}:{frame.lineno}"
             message = f"the fake provider failed: {type(error).__name__} at {location}"
             with contextlib.suppress(control.ControlError):
                 await asyncio.to_thread(control.call, "defect", what=message)
-            await self._abort(grpc.StatusCode.INTERNAL, message)
-
-    async def _abort(self, code: grpc.StatusCode, message: str) -> NoReturn:
-        await self._context.abort(code, message)
-        raise AssertionError("abort returned")
+            await self._context.abort(grpc.StatusCode.INTERNAL, message)
 
 
 def _plain_configuration(declared: Mapping[str, Property], config: Properties) -> Properties:
@@ -162,7 +158,7 @@ def _refreshed_inputs(resource: Resource, inputs: Properties, before: Properties
         return refreshed
     result = dict(inputs)
     for name in inputs.keys() & now.keys():
-        if now[name] != before.get(name) or now[name] == normalized(inputs[name]):
+        if now[name] != before.get(name) or now[name] == values.normalized(inputs[name]):
             result[name] = now[name]
     return result
 
@@ -198,10 +194,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             raise
 
     def _resource(self, urn: str) -> Resource:
-        async def warn(message: str) -> None:
-            await self._log(urn, message)
-
-        warn_with(warn)
+        warn_with(partial(self._log, urn))
         token = urn_type(urn)
         resource = self._provider.resources.get(token)
         if resource is None:
@@ -209,7 +202,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             raise ProviderError(f"{token} is not simulated; the lab supports {known}")
         return resource
 
-    async def Check(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:  # noqa: N802
+    async def Check(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:
         """Check a resource's inputs."""
         async with Call(context):
             resource = self._resource(request.urn)
@@ -224,7 +217,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
                 inputs=encode(mark_secrets(resource.schema.inputs, inputs)), failures=_failures(failures)
             )
 
-    async def Diff(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:  # noqa: N802
+    async def Diff(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:
         """Compute the changes and replacements."""
         async with Call(context):
             resource = self._resource(request.urn)
@@ -234,7 +227,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             response.deleteBeforeReplace = bool(replaced and resource.is_autonamed and "name" in inputs)
             return response
 
-    async def Create(self, request: proto.CreateRequest, context: Context) -> proto.CreateResponse:  # noqa: N802
+    async def Create(self, request: proto.CreateRequest, context: Context) -> proto.CreateResponse:
         """Create a resource, or preview its creation."""
         async with Call(context):
             resource = self._resource(request.urn)
@@ -251,7 +244,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             state = {**state, "id": state.get("id", resource_id), **_meta(resource)}
             return proto.CreateResponse(id=resource_id, properties=_outputs(resource, state))
 
-    async def Read(self, request: proto.ReadRequest, context: Context) -> proto.ReadResponse:  # noqa: N802
+    async def Read(self, request: proto.ReadRequest, context: Context) -> proto.ReadResponse:
         """Refresh a resource, or import one when no state is given."""
         async with Call(context):
             resource = self._resource(request.urn)
@@ -273,7 +266,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
                 inputs=encode(mark_secrets(resource.schema.inputs, inputs)),
             )
 
-    async def Update(self, request: proto.UpdateRequest, context: Context) -> proto.UpdateResponse:  # noqa: N802
+    async def Update(self, request: proto.UpdateRequest, context: Context) -> proto.UpdateResponse:
         """Update a resource, or preview its update."""
         async with Call(context):
             resource = self._resource(request.urn)
@@ -284,14 +277,14 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             planned = {**planned, "id": planned.get("id", request.id), **_meta(resource)}
             return proto.UpdateResponse(properties=_outputs(resource, planned))
 
-    async def Delete(self, request: proto.DeleteRequest, context: Context) -> empty_pb2.Empty:  # noqa: N802
+    async def Delete(self, request: proto.DeleteRequest, context: Context) -> empty_pb2.Empty:
         """Delete a resource."""
         async with Call(context), self._logging_errors(request.urn):
             resource = self._resource(request.urn)
             await resource.delete(request.id, _stored_state(resource, request.properties))
             return empty_pb2.Empty()
 
-    async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:  # noqa: N802
+    async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:
         """Call a function."""
         async with Call(context):
             if request.tok not in self._provider.functions:
@@ -302,7 +295,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             getattr(response, "return").CopyFrom(encode(result))
             return response
 
-    async def CheckConfig(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:  # noqa: N802
+    async def CheckConfig(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:
         """Check the provider's own configuration."""
         async with Call(context):
             config = without_nulls(decode(request.news))
@@ -312,37 +305,33 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             marked = mark_secrets(self._provider.configuration, config)
             return proto.CheckResponse(inputs=encode(marked), failures=_failures(failures))
 
-    async def DiffConfig(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:  # noqa: N802
+    async def DiffConfig(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:
         """Compare provider configurations. A change never replaces resources."""
         return _diff_response(decode(request.olds), decode(request.news), ())
 
-    async def Configure(  # noqa: N802
-        self, request: proto.ConfigureRequest, context: Context
-    ) -> proto.ConfigureResponse:
+    async def Configure(self, request: proto.ConfigureRequest, context: Context) -> proto.ConfigureResponse:
         """Apply the provider's configuration."""
         async with Call(context):
             config = without_nulls(decode(request.args))
             await self._provider.configure(_plain_configuration(self._provider.configuration, config))
             return proto.ConfigureResponse(supportsPreview=True)
 
-    async def Handshake(  # noqa: N802
+    async def Handshake(
         self, request: proto.ProviderHandshakeRequest, context: Context
     ) -> proto.ProviderHandshakeResponse:
         """Accept only plain values: no secrets and no resource references."""
         return proto.ProviderHandshakeResponse()
 
-    async def GetPluginInfo(self, request: empty_pb2.Empty, context: Context) -> plugin_pb2.PluginInfo:  # noqa: N802
+    async def GetPluginInfo(self, request: empty_pb2.Empty, context: Context) -> plugin_pb2.PluginInfo:
         """Return the plugin version that the installed SDK requires."""
         return plugin_pb2.PluginInfo(version=self._provider.version)
 
-    async def GetSchema(  # noqa: N802
-        self, request: proto.GetSchemaRequest, context: Context
-    ) -> proto.GetSchemaResponse:
+    async def GetSchema(self, request: proto.GetSchemaRequest, context: Context) -> proto.GetSchemaResponse:
         """Return only the name and version. The SDK has the rest of the schema."""
         name, version = self._provider.name, self._provider.version
         return proto.GetSchemaResponse(schema=f'{{"name": "{name}", "version": "{version}"}}')
 
-    async def Cancel(self, request: empty_pb2.Empty, context: Context) -> empty_pb2.Empty:  # noqa: N802
+    async def Cancel(self, request: empty_pb2.Empty, context: Context) -> empty_pb2.Empty:
         """Do nothing, like both kinds of Pulumi's Terraform bridge. Pulumi then waits for the running calls."""
         return empty_pb2.Empty()
 
@@ -366,7 +355,7 @@ async def _update(
 
 
 def _partial_outputs(resource: Resource, resource_id: str, state: Properties) -> Struct:
-    known = {name: value for name, value in state.items() if not has_unknown(value)}
+    known = {name: value for name, value in state.items() if not values.has_unknown(value)}
     return _outputs(resource, {**known, "id": resource_id, **_meta(resource)})
 
 

@@ -8,12 +8,13 @@ schema determines which outputs are secret.
 
 import unicodedata
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 from google.protobuf.struct_pb2 import Struct
 from google.protobuf.struct_pb2 import Value as Wire
 
-from talos_stacks.core.trees import walk
+from talos_stacks.core.trees import map_strings, walk
 
 Value = Any
 Properties = dict[str, Value]
@@ -106,11 +107,7 @@ def has_unknown(value: Value) -> bool:
 
 def normalized(value: Value) -> Value:
     """Return a value with its strings in Unicode form NFC, as Terraform's value library makes them."""
-    if isinstance(value, Mapping):
-        return {key: normalized(item) for key, item in value.items()}
-    if isinstance(value, list):
-        return [normalized(item) for item in value]
-    return unicodedata.normalize("NFC", value) if isinstance(value, str) else value
+    return map_strings(partial(unicodedata.normalize, "NFC"), value)
 
 
 def without_nulls(value: Value) -> Value:

@@ -18,16 +18,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator.image_factory.images import (
-    OFFICIAL_EXTENSIONS,
-    SERVED,
-    Registry,
-    SchematicError,
-    build_image,
-    canonicalize,
-    schematic_id,
-    served_minor_version,
-)
+from talos_stacks.simulator.image_factory import images
+from talos_stacks.simulator.image_factory.images import Registry, SchematicError
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.settings import speed
 
@@ -65,11 +57,11 @@ class Factory:
         if path != "/schematics":
             return _text(HTTPStatus.NOT_FOUND, "404 page not found")
         try:
-            text = canonicalize(body.decode())
+            text = images.canonicalize(body.decode())
         except (SchematicError, UnicodeDecodeError) as error:
             self._record(JournalEvent.SCHEMATIC_REFUSED, why=str(error))
             return _text(HTTPStatus.BAD_REQUEST, str(error))
-        name = schematic_id(text)
+        name = images.schematic_id(text)
         self._schematics[name] = text
         self._record(JournalEvent.SCHEMATIC, id=name)
         return _json({"id": name}, HTTPStatus.CREATED)
@@ -85,10 +77,10 @@ class Factory:
             case ["v2", installer, schematic, "manifests", version]:
                 return self._manifest(f"factory/{installer}/{schematic}:{version}")
             case ["versions"]:
-                return _json([f"v{major}.{minor}.0" for major, minor in SERVED])
-            case ["version", version, "extensions", "official"] if served_minor_version(version):
+                return _json([f"v{major}.{minor}.0" for major, minor in images.SERVED])
+            case ["version", version, "extensions", "official"] if images.served_minor_version(version):
                 return _json(
-                    [{"name": name, "ref": f"ghcr.io/{name}:{version}"} for name in sorted(OFFICIAL_EXTENSIONS)]
+                    [{"name": name, "ref": f"ghcr.io/{name}:{version}"} for name in sorted(images.OFFICIAL_EXTENSIONS)]
                 )
             case ["healthz"]:
                 return _text(HTTPStatus.OK, "")
@@ -113,9 +105,9 @@ class Factory:
     def _image(self, schematic: str, version: str, name: str) -> Response:
         if not self._registry.has_schematic(schematic):
             return _text(HTTPStatus.NOT_FOUND, f"schematic ID {schematic!r} not found")
-        if not served_minor_version(version):
+        if not images.served_minor_version(version):
             return _text(HTTPStatus.NOT_FOUND, f"version {version} is not available")
-        content = build_image(name, schematic, version)
+        content = images.build_image(name, schematic, version)
         if content is None:
             return _text(HTTPStatus.NOT_FOUND, f"no image is called {name}")
         self._record(JournalEvent.IMAGE, schematic=schematic, version=version, name=name)
@@ -171,8 +163,6 @@ class Handler(BaseHTTPRequestHandler):
 
 class FactoryServer(ThreadingHTTPServer):
     """A threaded HTTP server."""
-
-    daemon_threads = True
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Ignore clients that disconnect or reject the certificate. They report the error themselves."""

@@ -11,7 +11,7 @@ from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.kubeadm import phases
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment, KubeadmMachine
-from talos_stacks.simulator.kubeadm.phases import Kubeadm, KubeadmError, objects
+from talos_stacks.simulator.kubeadm.phases import Kubeadm, KubeadmError
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.invariants import TWO_OWNERS
 from talos_stacks.simulator.tools.kubernetes import KUBEADM
@@ -105,7 +105,7 @@ class KubeadmCluster:
             self._vip and not any(m.control_plane and m.control_plane.vips for m in self.machines)
         ):
             await asyncio.sleep(0.1)
-        for path, new in objects():
+        for path, new in phases.objects():
             await control_plane.call(path, "POST", new)
         await self._kubeadm.create_bootstrap_token(machine.node, machine.root)
 

@@ -41,14 +41,9 @@ class KubeadmEnvironment:
     etcd: Path
     token: str = field(default_factory=_new_token, repr=False)
 
-    @property
-    def folder(self) -> Path:
-        """The folder that holds the files of all machines."""
-        return self.simulation.workdir / "kubeadm"
-
     def root(self, node: NodeSpec) -> Path:
         """Return the folder that is ``/`` on a machine."""
-        return self.folder / node.name
+        return self.simulation.workdir / "kubeadm" / node.name
 
 
 class KubeadmHost:
@@ -144,9 +139,9 @@ class KubeadmMachine(PoweredMachine):
         self.etcd: StackedEtcd | None = None
         self.control_plane: KubeadmControlPlane | None = None
         if node.is_control_plane:
-            self.control_plane = KubeadmControlPlane(
-                self.root, node.address, site.programs, site.simulation.clock, self._record_apiserver_up
-            )
+            on_ready = partial(self.record, JournalEvent.APISERVER_UP)
+            clock = site.simulation.clock
+            self.control_plane = KubeadmControlPlane(self.root, node.address, site.programs, clock, on_ready)
             child = ChildProcess(site.etcd, self.root / "etcd.log")
             pki = self.root / "etc/kubernetes/pki"
             founder = node is site.description.control_planes[0]
@@ -203,9 +198,6 @@ class KubeadmMachine(PoweredMachine):
             "vips": self.control_plane.vips if self.control_plane else [],
             "faults": self.simulation.faults.active(self.name),
         }
-
-    def _record_apiserver_up(self) -> None:
-        self.record(JournalEvent.APISERVER_UP)
 
     async def _run(self) -> None:
         try:

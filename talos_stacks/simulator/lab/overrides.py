@@ -1,8 +1,4 @@
-"""What the lab changes in its copy of a stack file: encryption of secrets, BMCs, guests and health checks.
-
-The format is Pulumi's: AES-256-GCM with a key derived by a million rounds of PBKDF2-SHA-256. A value is
-``v1:<nonce>:<ciphertext>``, and a stack's ``encryptionsalt`` ends with the encrypted word ``pulumi``.
-"""
+"""What the lab changes in its copy of a stack file: encryption of secrets, BMCs, guests and health checks."""
 
 import os
 from base64 import b64decode, b64encode
@@ -34,7 +30,11 @@ Settings = Mapping[str, Any]
 
 
 class Passphrase:
-    """Encrypts values with one passphrase and salt."""
+    """Encrypts values with one passphrase and salt.
+
+    The format is Pulumi's: AES-256-GCM with a key derived by a million rounds of PBKDF2-SHA-256. A value is
+    ``v1:<nonce>:<ciphertext>``, and a stack's ``encryptionsalt`` ends with the encrypted word ``pulumi``.
+    """
 
     def __init__(self, passphrase: str, state: str | None = None) -> None:
         """Reuse the salt in ``state``, a stack file's ``encryptionsalt``, or generate a new one."""

@@ -18,12 +18,13 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.core.files import replace_file
+from talos_stacks.core.trees import value_at
 from talos_stacks.engine.locks import hold
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.project import DATA, PROJECT
+from talos_stacks.project import PROJECT
 from talos_stacks.simulator import control
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError
@@ -55,7 +56,7 @@ _NOT_GENERATED = tuple(
 ENCRYPTION_KEYS = ("secretsprovider", "encryptedkey", "encryptionsalt")
 
 
-def write(stack: StackFile, run: Run, root: Path = DATA) -> None:
+def write(stack: StackFile, run: Run, root: Path) -> None:
     """Write Pulumi.yaml and the files of the lab's stacks into the lab's project folder."""
     project = _load(root / "Pulumi.yaml")
     project["main"] = str((root / str(project.get("main") or ".")).resolve())
@@ -230,13 +231,10 @@ class LabSecrets:
 
     def secret(self, path: tuple[str | int, ...], pattern: str) -> dict[str, str]:
         """Return the encrypted lab value for the secret at ``path``."""
-        value: Any = self._previous
-        for step in path:
-            try:
-                value = value[step]
-            except (KeyError, IndexError, TypeError):
-                value = None
-                break
+        try:
+            value = value_at(self._previous, path)
+        except (KeyError, IndexError, TypeError):
+            value = None
         if isinstance(value, dict) and isinstance(value.get("secure"), str) and self._fits(value["secure"], pattern):
             return {"secure": value["secure"]}
         fields = {

@@ -121,18 +121,13 @@ class Simulator:
         self._replacements: dict[str, dict[str, Any]] = {}
         self._named_schematics: set[str] = set()
         self._bmcs: dict[str, str] = {}
-        self._simulation = Simulation(
+        self.simulation = Simulation(
             clock, self.journal, self.faults, etcd, run.folder / "machines", self.registry, etcdutl, kubernetes
         )
-        self._simulation.has_fixed_wiring = not is_enabled("LAB_WIRING")
-        self._simulation.is_cni_installed = partial(is_deployed, run)
+        self.simulation.has_fixed_wiring = not is_enabled("LAB_WIRING")
+        self.simulation.is_cni_installed = partial(is_deployed, run)
         if kubernetes is None:  # only the mini API server has the operators' objects
-            self._simulation.storage.layout = LayoutReader(run)
-
-    @property
-    def simulation(self) -> Simulation:
-        """The environment that all machines share."""
-        return self._simulation
+            self.simulation.storage.layout = LayoutReader(run)
 
     async def add_bare_metal(self, hardware: dict[str, Any]) -> None:
         """Add a bare-metal machine. If a kubeadm machine has its address, Talos boots once that one is powered off."""
@@ -141,7 +136,7 @@ class Simulator:
         else:
             await self.create(hardware)
 
-    async def create(self, hardware: dict[str, Any], power: bool = True) -> dict[str, Any]:
+    async def create(self, hardware: dict[str, Any]) -> dict[str, Any]:
         """Create a machine, and boot it if it has something to boot. One without an address gets one from DHCP."""
         if hardware.get("mac") and not hardware.get("address"):
             hardware = {**hardware, "address": self._dhcp_address(hardware["mac"])}
@@ -149,8 +144,8 @@ class Simulator:
             raise ValueError(
                 f"address {hardware['address']} is in use by machine {kubeadm_machine.name}; power it off first"
             )
-        machine = SimulatedMachine(read_hardware(hardware), self._simulation)
-        if power and (machine.hardware.preinstalled or machine.hardware.boot_media):
+        machine = SimulatedMachine(read_hardware(hardware), self.simulation)
+        if machine.hardware.preinstalled or machine.hardware.boot_media:
             await machine.power_on()
         return machine.describe()
 
@@ -158,7 +153,7 @@ class Simulator:
         """Start the Redfish emulator, unless it runs, and return how to access it."""
         from talos_stacks.simulator.cloud import redfish
 
-        self._bmcs = self._bmcs or redfish.serve(self.run, self._simulation)
+        self._bmcs = self._bmcs or redfish.serve(self.run, self.simulation)
         return self._bmcs
 
     def _dhcp_address(self, mac: str) -> str:
@@ -176,7 +171,7 @@ class Simulator:
 
     async def delete(self, machine: str) -> bool:
         """Delete a machine, and return whether it existed."""
-        target = self._simulation.find(machine) or (self.kubeadm and self.kubeadm.find(machine))
+        target = self.simulation.find(machine) or (self.kubeadm and self.kubeadm.find(machine))
         if target:
             await target.delete()
         if isinstance(target, KubeadmMachine) and self.kubeadm:
@@ -200,17 +195,17 @@ class Simulator:
 
     async def set_disks(self, machine: str, disks: list[dict[str, Any]]) -> None:
         """Attach, resize and detach the disks of a VM, if it has a machine."""
-        if isinstance(target := self._simulation.find(machine), SimulatedMachine):
+        if isinstance(target := self.simulation.find(machine), SimulatedMachine):
             target.set_disks([*map(read_disk, disks)])
 
     async def set_address(self, machine: str, address: str) -> None:
         """Change the address in the cloud-init drive of a VM, if it has a machine."""
-        if isinstance(target := self._simulation.find(machine), SimulatedMachine):
+        if isinstance(target := self.simulation.find(machine), SimulatedMachine):
             target.set_address(address)
 
     async def set_user_data(self, machine: str, text: str) -> None:
         """Change the user data of an Instance, if it has a machine."""
-        if isinstance(target := self._simulation.find(machine), SimulatedMachine):
+        if isinstance(target := self.simulation.find(machine), SimulatedMachine):
             target.set_user_data(text)
 
     async def join(self, machine: str) -> dict[str, Any]:
@@ -218,7 +213,7 @@ class Simulator:
         target = self._find(machine)
         if not isinstance(target, KubeadmMachine):
             raise ValueError(f"{target.name} is not a kubeadm machine")
-        successor = self._simulation.find(target.node.address)
+        successor = self.simulation.find(target.node.address)
         if successor and successor.describe()["stage"] == "maintenance":
             await successor.delete()
         self._check_address_free(target)
@@ -229,12 +224,11 @@ class Simulator:
         """Inject a fault, and return the machine's active faults."""
         target = self._find(machine)
         if reason := unsupported_reason(
-            fault, kubeadm=isinstance(target, KubeadmMachine), pods=self._simulation.kubernetes is not None
+            fault, kubeadm=isinstance(target, KubeadmMachine), pods=self.simulation.kubernetes is not None
         ):
             raise ValueError(f"{target.name}: {reason}")
-        name = target.name
-        self.faults.set(name, fault, **arguments)
-        return {"name": name, "faults": self.faults.active(name)}
+        self.faults.set(target.name, fault, **arguments)
+        return {"name": target.name, "faults": self.faults.active(target.name)}
 
     async def clear(self, machine: str, fault: str | None = None) -> dict[str, Any]:
         """Clear one fault or all, and return the machine's active faults."""
@@ -248,7 +242,7 @@ class Simulator:
 
     def is_ready(self, address: str) -> bool:
         """Return whether the API server at an address would pass a load balancer's /readyz check."""
-        kubeadm_machine, machine = self._kubeadm_machine_at(address), self._simulation.find(address)
+        kubeadm_machine, machine = self._kubeadm_machine_at(address), self.simulation.find(address)
         kubeapi = (
             kubeadm_machine.control_plane
             if kubeadm_machine
@@ -278,19 +272,19 @@ class Simulator:
 
     async def close(self) -> None:
         """Power off all machines and close the journal."""
-        self._simulation.invariants.disable()
+        self.simulation.invariants.disable()
         if self.kubeadm:
             await self.kubeadm.stop()
-        await self._simulation.stop()
+        await self.simulation.stop()
         self.journal.close()
 
     def _all(self) -> list[MachineView | KubeadmMachine]:
-        return [*(self.kubeadm.machines if self.kubeadm else ()), *self._simulation.machines.values()]
+        return [*(self.kubeadm.machines if self.kubeadm else ()), *self.simulation.machines.values()]
 
     async def _boot_replacement(self, machine: MachineView | KubeadmMachine) -> dict[str, Any] | None:
         """Boot the Talos machine that replaces a kubeadm machine, if there is one, and return its description."""
         hardware = self._replacements.get(machine.name)
-        return await self.create(hardware) if hardware and not self._simulation.find(hardware["address"]) else None
+        return await self.create(hardware) if hardware and not self.simulation.find(hardware["address"]) else None
 
     def _kubeadm_machine_at(self, address: str) -> KubeadmMachine | None:
         kubeadm_machine = self.kubeadm.find(address) if self.kubeadm else None
@@ -298,11 +292,11 @@ class Simulator:
 
     def _check_address_free(self, machine: MachineView | KubeadmMachine) -> None:
         """Raise ValueError if a Talos machine has taken over this kubeadm machine's address."""
-        if isinstance(machine, KubeadmMachine) and (other := self._simulation.find(machine.node.address)):
+        if isinstance(machine, KubeadmMachine) and (other := self.simulation.find(machine.node.address)):
             raise ValueError(f"cannot power on {machine.name}: {other.name} now has its address {machine.node.address}")
 
     def _find(self, name: str) -> MachineView | KubeadmMachine:
-        target = self._simulation.find(name) or (self.kubeadm and self.kubeadm.find(name))
+        target = self.simulation.find(name) or (self.kubeadm and self.kubeadm.find(name))
         if not target:
             names = ", ".join(sorted(machine.name for machine in self._all()))
             raise ValueError(f"unknown machine {name}; machines in this lab: {names or 'none'}")

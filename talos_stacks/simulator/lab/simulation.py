@@ -144,7 +144,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         if stack.platform == "proxmox":
             from talos_stacks.simulator.cloud import proxmox
 
-            await proxmox.serve(run, certificate, stack, upcoming)
+            await proxmox.serve(run, stack, upcoming)
         for hardware in stack.hardware(upcoming):
             await simulator.add_bare_metal(hardware)
         endpoints = ExternalEndpoints(simulator.simulation, simulator.is_ready, (stack, upcoming))

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import sys
 import time
 from dataclasses import dataclass, replace
 from shlex import quote
@@ -99,7 +98,6 @@ class _Rehearsal:
             outcome = self._with_unsimulated_checks(outcome)
             if point.base and committed:
                 code, outcome = self._deploy_base(point.base, committed, outcome)
-                outcome = replace(outcome, base_seconds=time.monotonic() - started)
             if not code:
                 code, outcome = self._deploy_working_tree(outcome)
             outcome = replace(outcome, seconds=time.monotonic() - started)
@@ -155,8 +153,7 @@ class _Rehearsal:
             if was_killed(run, layer.name):
                 self.log(f"==> recovering {layer.name} from an interrupted update")
                 # No other machine uses a lab's state. If this fails, so does the update.
-                command = [sys.executable, "-P", "-m", "talos_stacks.cli", "recover", "--force"]
-                execute(run, [*command, "--project", str(layer.path.parent), "--stack", layer.name])
+                execute(run, layer.command("recover", "--force"))
 
     def _with_unsimulated_checks(self, outcome: Outcome) -> Outcome:
         warnings = tuple(describe_unsimulated(self.stack.cluster, self.run.settings()))
@@ -207,7 +204,8 @@ class _Rehearsal:
             return 0, outcome
         next_step = failure_hint(run, self.target, self.snapshot)
         if is_change and result.code != INTERRUPTED and not has_changes(entries[start:]):
-            next_step = f"If the real cluster does not exist yet, create a new one: {self._without_base()}\n{next_step}"
+            creation = _command(run, NO_TARGET)
+            next_step = f"If the real cluster does not exist yet, create a new one: {creation}\n{next_step}"
         if not is_change and result.code != INTERRUPTED and self.stack.is_imported:
             next_step = self._with_old_faults(next_step)
         return result.code, replace(outcome, failure=Failure(Stage.UPDATE, result.cause, next_step))
@@ -223,11 +221,8 @@ class _Rehearsal:
     def _other_base_hint(self) -> str:
         return (
             "To start from another revision, pass the one that is deployed as --from-rev."
-            f" To create a new cluster instead: {self._without_base()}"
+            f" To create a new cluster instead: {_command(self.run, NO_TARGET)}"
         )
-
-    def _without_base(self) -> str:
-        return _command(self.run, NO_TARGET)
 
 
 def _has_settled(run: Run, stack: StackFile) -> bool:
@@ -263,8 +258,7 @@ def check(stack: StackFile, revision: str = "") -> None:
     A subprocess keeps the simulator independent of the program. Secrets may be unset, since the lab generates them.
     ``revision`` is the one that stands for the deployed cluster.
     """
-    command = [sys.executable, "-P", "-m", "talos_stacks.cli", "check", "--without-secrets"]
-    command += ["--project", str(stack.path.parent), "--stack", stack.name]
+    command = stack.command("check", "--without-secrets")
     command += [f"--from-rev={revision}"] if revision else []
     outside_lab = {name: value for name, value in os.environ.items() if name != LAB_PREFIX}  # it checks the real files
     with terminal_clock.paused():

@@ -1,10 +1,8 @@
 """Write the HTML report of a rehearsal: its result, figures, timeline, machine config changes and findings."""
 
 import json
-import os
 import re
 import subprocess
-import sys
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -19,7 +17,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.journal import Entry, JournalEvent
 from talos_stacks.simulator.rehearsal import narrative
-from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, Stage, format_gap
+from talos_stacks.simulator.rehearsal.narrative import Kind, Outcome, Stage, format_gap
 from talos_stacks.simulator.rehearsal.replay import CREATED, PROBLEMS, History, MachineHistory, Quorum
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile
@@ -35,8 +33,6 @@ _MARKS: dict[str, tuple[str, str]] = {
 _MARGIN = 15.0
 """How long the first and the last state are drawn, in simulated seconds."""
 
-_REVISION = "TARGET"
-"""The environment variable with the Git revision to compare against, if the caller passes none."""
 _COMMIT = re.compile(r"^([0-9a-f]{7})[0-9a-f]{33,}$")
 
 
@@ -147,10 +143,8 @@ class RehearsalInputs:
     diff: Future[CommandResult] | None
 
     @classmethod
-    def of(cls, stack: StackFile, revision: str | None = None) -> "RehearsalInputs":
+    def of(cls, stack: StackFile, revision: str) -> "RehearsalInputs":
         """Start ``talos-stacks draw``, and ``diff`` if there is a revision. Both read the files immediately."""
-        if revision is None:
-            revision = os.environ.get(_REVISION) or "HEAD"
         executor = ThreadPoolExecutor()
         drawing = executor.submit(_run_command, stack, "draw")
         diff = executor.submit(_run_command, stack, "diff", "--from-rev", revision) if revision else None
@@ -158,14 +152,8 @@ class RehearsalInputs:
         return cls(revision, drawing, diff)
 
 
-def write(
-    run: Run, stack: StackFile, inputs: RehearsalInputs, outcome: Outcome | float, *, failed: bool = False
-) -> Path | None:
-    """Write the report and return its path. A stack with only a foundation has a report only if it failed.
-
-    A number in place of the outcome is the duration of a creation, in seconds. ``failed`` applies only to that form.
-    """
-    outcome = outcome if isinstance(outcome, Outcome) else _creation(run, outcome, failed=failed)
+def write(run: Run, stack: StackFile, inputs: RehearsalInputs, outcome: Outcome) -> Path | None:
+    """Write the report and return its path. A stack with only a foundation has a report only if it failed."""
     topology, failure = inputs.drawing.result().value, outcome.failure
     if not topology and not failure:
         return None
@@ -199,13 +187,6 @@ def write(
     return path
 
 
-def _creation(run: Run, seconds: float, *, failed: bool) -> Outcome:
-    if not failed and not _read_status(run).get("violations"):
-        return Outcome(Kind.CREATION, seconds=seconds)
-    cause = "the update failed" if failed else "an invariant was violated"
-    return Outcome(Kind.CREATION, seconds=seconds, failure=Failure(Stage.UPDATE, cause, ""))
-
-
 def _verdict(outcome: Outcome) -> str:
     if outcome.failure and outcome.failure.stage is Stage.SIMULATOR:
         return "simulator failed"
@@ -237,10 +218,9 @@ def _with_changes(page: Page, inputs: RehearsalInputs) -> Page:
 
 
 def _run_command(stack: StackFile, *command: str) -> CommandResult:
-    """Run a talos-stacks command on a stack."""
-    arguments = [sys.executable, "-P", "-m", "talos_stacks.cli", *command, "--output", "json"]
-    where = ["--project", str(stack.path.parent), "--stack", stack.name]
-    result = subprocess.run([*arguments, *where], capture_output=True, encoding="utf-8", check=False)
+    result = subprocess.run(
+        stack.command(*command, "--output", "json"), capture_output=True, encoding="utf-8", check=False
+    )
     try:
         return CommandResult(json.loads(result.stdout))
     except ValueError:

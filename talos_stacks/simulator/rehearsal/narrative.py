@@ -59,8 +59,6 @@ class Outcome:
     """The sequence number of the change's first journal entry."""
     seconds: float = 0.0
     """The duration of the whole rehearsal, in real time."""
-    base_seconds: float = 0.0
-    """The part of ``seconds`` in which the base came up."""
     failure: Failure | None = None
     warnings: tuple[str, ...] = ()
     """The limits of this rehearsal, and the warnings of the working tree's update."""

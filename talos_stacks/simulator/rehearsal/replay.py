@@ -62,8 +62,6 @@ _API_SERVER_STOPS = frozenset(
     }
 )
 
-__all__ = ["Gap", "History", "MachineHistory", "Quorum", "State"]
-
 
 class State(StrEnum):
     """What a machine is doing."""

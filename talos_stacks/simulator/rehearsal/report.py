@@ -5,7 +5,6 @@ import shlex
 import shutil
 import sys
 import textwrap
-import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -18,6 +17,7 @@ from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator import control, journal
+from talos_stacks.simulator.clock import repeating
 from talos_stacks.simulator.lab.history import update_files
 from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome
@@ -32,25 +32,18 @@ _CLIENTS = ("talosctl", "kubectl")
 _POLL_SECONDS = 0.1
 
 
-def write_credentials(run: Run) -> list[Path]:
+def write_credentials(run: Run) -> None:
     """Write the kubeconfig and talosconfig from the stack's outputs, readable only by their owner."""
     command = [str(run.bin / "pulumi"), "stack", "output", "--json", "--show-secrets"]
     result = Launch(command, run.environment()).capture()
     outputs = json.loads(result.stdout) if result.returncode == 0 else {}
-    written = []
     for name in _CREDENTIALS:
         if isinstance(outputs.get(name), str):
             replace_file(run.folder / name, outputs[name], mode=PRIVATE)  # a client may be reading
-            written.append(run.folder / name)
-    return written
 
 
-def summary(run: Run, outcome: Outcome | float, page: Path | None = None) -> str:
-    """Return the text that is printed after a rehearsal. That of a failure ends with the cause and the next step.
-
-    A number in place of the outcome is the duration of a successful creation, in seconds.
-    """
-    outcome = outcome if isinstance(outcome, Outcome) else Outcome(Kind.CREATION, seconds=outcome)
+def summary(run: Run, outcome: Outcome, page: Path | None = None) -> str:
+    """Return the text that is printed after a rehearsal. That of a failure ends with the cause and the next step."""
     history = History(journal.read(run.journal), outcome.change_start)
     files = {"report": page, "Pulumi's log": run.engine_log}
     figures = _format_figures(history) if narrative.has_figures(outcome, history) else []
@@ -206,7 +199,7 @@ def _violation(entry: Mapping[str, Any]) -> str:
 @contextmanager
 def current_credentials(run: Run) -> Iterator[None]:
     """Write the credentials of each update that ended before the block, or that ends in it."""
-    stopped, handled = threading.Event(), 0.0
+    handled = 0.0
 
     def refresh() -> None:
         nonlocal handled
@@ -216,18 +209,9 @@ def current_credentials(run: Run) -> Iterator[None]:
                 handled = updated
                 write_credentials(run)
 
-    def watch() -> None:
-        while not stopped.wait(_POLL_SECONDS):
-            refresh()
-
     refresh()
-    watcher = threading.Thread(target=watch, daemon=True)
-    watcher.start()
-    try:
+    with repeating(refresh, _POLL_SECONDS):
         yield
-    finally:
-        stopped.set()
-        watcher.join()
     refresh()
 
 

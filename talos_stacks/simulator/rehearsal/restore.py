@@ -43,8 +43,7 @@ def rehearse_restore(
 
 def _decrypt(stack: StackFile, snapshot: str, identity: Path | None, target: Path) -> None:
     """Download, verify and decrypt a snapshot. This runs outside the lab, which has no network access."""
-    command = [sys.executable, "-P", "-m", "talos_stacks.cli", "etcd", "decrypt", snapshot, str(target)]
-    command += ["--project", str(stack.path.parent), "--stack", stack.name]
+    command = stack.command("etcd", "decrypt", snapshot, str(target))
     command += ["--identity", str(identity)] if identity else []
     with terminal_clock.paused():
         result = subprocess.run(command, stdout=subprocess.DEVNULL, check=False)

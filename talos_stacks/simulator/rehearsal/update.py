@@ -1,13 +1,12 @@
 """Run the updates of a rehearsal, end them if the simulator fails, and compare what they did with their plan."""
 
-import contextlib
 import json
 import signal
 import subprocess
 import sys
-import threading
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from typing import Any
 
@@ -19,6 +18,7 @@ from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.processes import descendants_with, send_signal
 from talos_stacks.findings import plural
 from talos_stacks.simulator import control, journal
+from talos_stacks.simulator.clock import repeating
 from talos_stacks.simulator.journal import Entry, JournalEvent
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import wrap_command
@@ -55,29 +55,21 @@ def first_defect(entries: Iterable[journal.Entry]) -> str:
     return ""
 
 
-@contextlib.contextmanager
-def _killing_on_failure(run: Run) -> Iterator[None]:
+def _killing_on_failure(run: Run) -> AbstractContextManager[None]:
     """Kill the commands that the block runs in the lab, once the simulator has failed.
 
     A canceled Pulumi would wait for its steps, and report their errors. The state of such a lab is not used again.
     """
-    finished = threading.Event()
     reader = journal.Reader(run.journal)
+    has_failed = False
 
-    def watch() -> None:
-        has_failed = False
-        while not finished.wait(_POLL):
-            has_failed = has_failed or bool(first_defect(reader.read())) or _has_exited(run)
-            if has_failed:
-                send_signal(descendants_with(control.SOCKET_VARIABLE, str(run.socket)), signal.SIGKILL)
+    def check() -> None:
+        nonlocal has_failed
+        has_failed = has_failed or bool(first_defect(reader.read())) or _has_exited(run)
+        if has_failed:
+            send_signal(descendants_with(control.SOCKET_VARIABLE, str(run.socket)), signal.SIGKILL)
 
-    watcher = threading.Thread(target=watch, daemon=True)
-    watcher.start()
-    try:
-        yield
-    finally:
-        finished.set()
-        watcher.join()
+    return repeating(check, _POLL)
 
 
 def _has_exited(run: Run) -> bool:
@@ -196,8 +188,7 @@ def _preview_plan(run: Run, stack: StackFile, on_erasures: Callable[[Description
         return None
     print_result(f"==> previewing {stack.name}")
     sys.stdout.flush()
-    command = [sys.executable, "-P", "-m", "talos_stacks.cli", "preview", "--output", "json"]
-    command += ["--project", str(stack.path.parent), "--stack", stack.name]
+    command = stack.command("preview", "--output", "json")
     result = subprocess.run(wrap_command(run, command), env=run.environment(), capture_output=True, check=False)
     try:
         preview = json.loads(result.stdout)

@@ -1,25 +1,16 @@
 """The identity service (Keystone), which also routes requests to the other services, and the image service (Glance)."""
 
-import asyncio
 import json
 import secrets
-import ssl
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
 
-from talos_stacks.simulator import control
+from talos_stacks.simulator.cloud.openstack import networking
 from talos_stacks.simulator.cloud.openstack.compute import BootVolumes, Compute, Resized, ServerMachine
-from talos_stacks.simulator.cloud.openstack.networking import PATH as FLOATING_IPS_PATH
-from talos_stacks.simulator.cloud.openstack.networking import (
-    FloatingIps,
-    Service,
-    Transaction,
-    handle_load_balancer,
-    handle_network,
-)
+from talos_stacks.simulator.cloud.openstack.networking import FloatingIps, Service, Transaction
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import cloud
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
@@ -69,7 +60,7 @@ class Api:
         credential = self._tokens.get(request.headers.get("x-auth-token", ""))
         if credential is None or self._is_revoked(*credential):
             return _UNAUTHORIZED
-        if self._floating_ips and request.path.startswith(FLOATING_IPS_PATH):
+        if self._floating_ips and request.path.startswith(networking.FLOATING_IPS_PATH):
             return await self._floating_ips.answer(request)
         kind, _, path = request.path.removeprefix("/").partition("/")
         return self._services[kind](request.method, path, json.loads(request.body or b"null"))
@@ -105,8 +96,8 @@ def build_services(
     return {
         "compute": Compute(servers, stop, change, machines).answer,
         "block-storage": BootVolumes(change, resized).answer,
-        "network": partial(handle_network, change),
-        "load-balancer": partial(handle_load_balancer, change),
+        "network": partial(networking.handle_network, change),
+        "load-balancer": partial(networking.handle_load_balancer, change),
         "image": partial(_handle_image, change),
     }
 
@@ -124,13 +115,14 @@ async def serve(
     """
     ids = {str(node["server"]): f"kubeadm-{node['name']}" for node in stack.kubeadm if node.get("server")}
     servers = {server: machine for server, uuid in ids.items() if cluster and (machine := cluster.find(uuid))}
+    machines = SimulatorClient(run.socket)
     store = Store("openstack", ("things",), run.folder / "openstack.json")
-    change = Cloud(SimulatorClient(), store, lambda: cloud.from_cluster(stack.cluster)).transaction
+    change = Cloud(machines, store, lambda: cloud.from_cluster(stack.cluster)).transaction
 
     async def resized(server_id: str) -> None:
         with change() as inventory:
             disks = describe_disks(server_id, inventory)
-        await asyncio.to_thread(control.set_disks, server_id, disks, at=run.socket)
+        await machines.set_disks(server_id, disks)
 
     url = urlsplit(stack.identity_service)
     floating_ips = None
@@ -145,13 +137,11 @@ async def serve(
     api = Api(
         f"{url.scheme}://{url.netloc}",
         stack.openstack_region,
-        build_services(servers, stop, change, resized, SimulatorClient(run.socket)),
+        build_services(servers, stop, change, resized, machines),
         floating_ips,
         store.is_revoked,
     )
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(run.folder / "factory.pem")
-    await HttpServer(api.answer).listen(stack.cloud_address, stack.cloud_port, context)
+    await HttpServer(api.answer).listen(stack.cloud_address, stack.cloud_port, run.server_context())
 
 
 def _is_complete(auth: Mapping[str, Any]) -> bool:

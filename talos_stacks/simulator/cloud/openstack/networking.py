@@ -1,7 +1,4 @@
-"""The network (Neutron) and load balancer (Octavia) services: ports, pool members, security groups and floating IPs.
-
-The rules are those of neutron/services/portforwarding/pf_plugin.py.
-"""
+"""The network (Neutron) and load balancer (Octavia) services: ports, pool members, security groups and floating IPs."""
 
 import json
 import uuid
@@ -14,7 +11,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.openstack.port import groups_of, network_of
+from talos_stacks.simulator.fake_providers.openstack.port import attached_server, groups_of, network_of
 from talos_stacks.simulator.fake_providers.resource import get
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.machine.http import Request, Response
@@ -30,7 +27,7 @@ Transaction = Callable[[], AbstractContextManager[Inventory]]
 Service = Callable[[str, str, Any], Response]
 """Handles a method, a path and a body. The path starts with the API version and may have a query."""
 
-PATH = "/network/v2.0/floatingips"
+FLOATING_IPS_PATH = "/network/v2.0/floatingips"
 _FIELDS = {"protocol", "external_port", "internal_ip_address", "internal_port", "internal_port_id"}
 
 
@@ -52,7 +49,7 @@ def handle_network(change: Transaction, method: str, path: str, _: Any) -> Respo
             return _show_security_group(inventory, url.path.rpartition("/")[2])
         port = url.path.removeprefix("v2.0/ports/")
         # The default policy keeps a member from deleting a server's port (recording delete-port-made-by-nova).
-        if method != "DELETE" or inventory.get(port, {}).get("kind") != "port" or _attached_server(port, inventory):
+        if method != "DELETE" or inventory.get(port, {}).get("kind") != "port" or attached_server(port, inventory):
             error = {"type": "PolicyNotAuthorized", "message": "rule:delete_port is disallowed by policy", "detail": ""}
             return Response.of({"NeutronError": error}, HTTPStatus.FORBIDDEN)
         mark_deleted(inventory, port)
@@ -137,18 +134,13 @@ def _octavia_error(status: HTTPStatus, message: str) -> Response:
 def _describe_port(port: str, inventory: Inventory) -> dict[str, Any]:
     addresses = [inventory[port][key] for key in ("address", "second") if key in inventory[port]]
     fixed_ips = [{"ip_address": address} for address in addresses]
-    return {"id": port, "device_id": _attached_server(port, inventory), "fixed_ips": fixed_ips}
+    return {"id": port, "device_id": attached_server(port, inventory), "fixed_ips": fixed_ips}
 
 
 def _matching_filters(resource_id: str, port: Mapping[str, Any]) -> set[tuple[str, str]]:
     """Return the query filters that match a port."""
     subnets = {("fixed_ips", f"subnet_id={used}") for used in port["uses"]}
     return {("id", resource_id), ("fixed_ips", f"ip_address={port['address']}"), *subnets}
-
-
-def _attached_server(port: str, inventory: Inventory) -> str:
-    servers = (key for key, entry in inventory.items() if entry["kind"] == "server" and port in entry["uses"])
-    return next(servers, "")
 
 
 def is_admitted(inventory: Inventory, port: str, number: int, source: IPv4Address) -> bool:
@@ -209,7 +201,10 @@ class _Translation(LoadBalancer):
 
 
 class FloatingIps:
-    """The floating IPs that the stack file names. The ID of each is its address."""
+    """The floating IPs that the stack file names. The ID of each is its address.
+
+    The rules for their port forwards are those of neutron/services/portforwarding/pf_plugin.py.
+    """
 
     def __init__(
         self,
@@ -229,11 +224,11 @@ class FloatingIps:
         self._rules: dict[str, tuple[str, dict[str, Any]]] = {}
 
     async def answer(self, request: Request) -> Response:
-        """Handle a request below ``PATH``."""
+        """Handle a request below ``FLOATING_IPS_PATH``."""
         url = urlsplit(request.path)
         inventory = self.inventory()
         self._delete_rules_without_port(inventory)
-        match request.method, url.path.removeprefix(PATH).split("/")[1:]:
+        match request.method, url.path.removeprefix(FLOATING_IPS_PATH).split("/")[1:]:
             case "GET", []:
                 await self._follow_stack_file()
                 found = self._addresses & {dict(parse_qsl(url.query)).get("floating_ip_address")}

@@ -30,10 +30,6 @@ class Disk(Resource):
     schema = _schema("Disk", Property("image", _STRING, required=True))
     replaced_by = frozenset({"image"})
 
-    async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Return the inputs."""
-        return inputs
-
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Assign a new ID."""
         return str(uuid.uuid4()), planned

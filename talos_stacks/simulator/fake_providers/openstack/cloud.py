@@ -5,26 +5,20 @@ their ports and pool memberships.
 """
 
 import uuid
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.core.trees import values_under
 from talos_stacks.simulator.fake_providers import cloud
-from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
-from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import Properties
+from talos_stacks.simulator.stackfile import StackFile
 
 LIMITS = "LAB_OPENSTACK_LIMITS"
 _USER = ("userName", "password", "tenantName")
 _CREDENTIAL = ("applicationCredentialId", "applicationCredentialSecret")
-
-
-def preexisting() -> cloud.Inventory:
-    """Return the preexisting resources of the current lab, by id."""
-    return cloud.preexisting(lambda stack: from_cluster(stack.cluster))
 
 
 def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
@@ -112,16 +106,12 @@ class Cloud(cloud.Cloud):
 
     name = "openstack"
     limits = LIMITS
+    region = ""
+    _credential: Sequence[object] = ()
 
-    def __init__(
-        self,
-        machines: SimulatorClient,
-        store: Store | None = None,
-        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = preexisting,
-    ) -> None:
-        super().__init__(machines, store, preexisting)
-        self.region = ""
-        self._credential: list[object] = []
+    def preexisting_in(self, stack: StackFile) -> cloud.Inventory:
+        """Return the resources that the stack's cluster refers to."""
+        return from_cluster(stack.cluster)
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Reject what the real provider rejects, and ``cloud``, which could override the stack's settings."""

@@ -5,11 +5,13 @@ import os
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Cloud, Inventory, dependents
-from talos_stacks.simulator.fake_providers.openstack import resource
+from pulumi_openstack import loadbalancer, networking
+
+from talos_stacks.simulator.fake_providers.cloud import Cloud, Inventory, dependent_ids, dependents
 from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT, OpenStackResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import Properties
 
 _AUTOMATIC = ("slaac", "dhcpv6-stateless")
@@ -38,7 +40,7 @@ def allocate_address(address: str, subnet: str, resource_id: str, inventory: Inv
 class Network(OpenStackResource):
     """A network."""
 
-    schema, kind = resource.NETWORK, "network"
+    schema, kind = resource_schema(networking.Network), "network"
     replaced_by = frozenset({"availabilityZoneHints", "region", "tenantId", "transparentVlan", "valueSpecs"})
     cloud_defaults = MappingProxyType(
         {"adminStateUp": True, "mtu": 1450, "portSecurityEnabled": True, "tenantId": PROJECT}
@@ -48,7 +50,7 @@ class Network(OpenStackResource):
 class Subnet(OpenStackResource):
     """A subnet. Its allocation pools must not contain the gateway."""
 
-    schema, kind = resource.SUBNET, "subnet"
+    schema, kind = resource_schema(networking.Subnet), "subnet"
     references = (("networkId", "network"),)
     replaced_by = frozenset(
         {"cidr", "ipVersion", "ipv6AddressMode", "ipv6RaMode", "networkId", "prefixLength", "region", "subnetpoolId"}
@@ -81,7 +83,7 @@ class Subnet(OpenStackResource):
 class Router(OpenStackResource):
     """A router."""
 
-    schema, kind = resource.ROUTER, "router"
+    schema, kind = resource_schema(networking.Router), "router"
     references = (("externalNetworkId", "network"),)
     replaced_by = frozenset({"availabilityZoneHints", "distributed", "region", "tenantId", "valueSpecs"})
     cloud_defaults = MappingProxyType({"adminStateUp": True, "enableSnat": True, "tenantId": PROJECT})
@@ -91,11 +93,8 @@ class Router(OpenStackResource):
 class RouterInterface(OpenStackResource):
     """A router's interface in a subnet, which has the gateway address."""
 
-    schema, kind = resource.ROUTER_INTERFACE, "router interface"
-    references = (
-        ("routerId", "router"),
-        ("subnetId", "subnet"),
-    )
+    schema, kind = resource_schema(networking.RouterInterface), "router interface"
+    references = (("routerId", "router"), ("subnetId", "subnet"))
     replaced_by = frozenset({"portId", "region", "routerId", "subnetId"})
     cloud_defaults = MappingProxyType({})
     optional_computed = ("portId",)
@@ -112,11 +111,8 @@ class RouterInterface(OpenStackResource):
 class FloatingIpAssociate(OpenStackResource):
     """The association of a floating IP with a port."""
 
-    schema, kind = resource.FLOATING_ASSOCIATE, "association"
-    references = (
-        ("floatingIp", "floating address"),
-        ("portId", "port"),
-    )
+    schema, kind = resource_schema(networking.FloatingIpAssociate), "association"
+    references = (("floatingIp", "floating address"), ("portId", "port"))
     replaced_by = frozenset({"floatingIp", "region"})
     cloud_defaults = MappingProxyType({})
     optional_computed = ("fixedIp",)
@@ -140,12 +136,9 @@ def _provider() -> str:
 class LoadBalancer(OpenStackResource):
     """A load balancer. Its VIP is on a port with the same id."""
 
-    schema, kind = resource.BALANCER, "port"
-    references = (
-        ("vipSubnetId", "subnet"),
-        ("securityGroupIds.*", "security group"),
-    )
-    replaced_by = frozenset(resource.BALANCER.inputs) - _NO_REPLACEMENT - {"securityGroupIds", "vipQosPolicyId"}
+    schema, kind = resource_schema(loadbalancer.LoadBalancer), "port"
+    references = (("vipSubnetId", "subnet"), ("securityGroupIds.*", "security group"))
+    replaced_by = frozenset(schema.inputs) - _NO_REPLACEMENT - {"securityGroupIds", "vipQosPolicyId"}
     computed = ("vipPortId",)
     defaults = _ENABLED
     optional_computed = ("vipNetworkId", "vipPortId")
@@ -166,7 +159,7 @@ class LoadBalancer(OpenStackResource):
 class Listener(OpenStackResource):
     """A TCP port of a load balancer."""
 
-    schema, kind = resource.LISTENER, "listener"
+    schema, kind = resource_schema(loadbalancer.Listener), "listener"
     references = (("loadbalancerId", "port"),)
     replaced_by = frozenset({"loadbalancerId", "protocol", "protocolPort", "region", "tenantId"})
     defaults = _ENABLED
@@ -177,18 +170,14 @@ class Listener(OpenStackResource):
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         """Return the listener's pool."""
-        pools = (key for key, entry in inventory.items() if entry["kind"] == "pool" and resource_id in entry["uses"])
-        return {"defaultPoolId": next(pools, "")}
+        return {"defaultPoolId": next(iter(dependent_ids(inventory, resource_id, Pool.kind)), "")}
 
 
 class Pool(OpenStackResource):
     """The servers behind a listener."""
 
-    schema, kind = resource.POOL, "pool"
-    references = (
-        ("listenerId", "listener"),
-        ("loadbalancerId", "port"),
-    )
+    schema, kind = resource_schema(loadbalancer.Pool), "pool"
+    references = (("listenerId", "listener"), ("loadbalancerId", "port"))
     replaced_by = frozenset({"listenerId", "loadbalancerId", "protocol", "region", "tenantId"})
     defaults = _ENABLED
 
@@ -203,7 +192,7 @@ class Pool(OpenStackResource):
 class Monitor(OpenStackResource):
     """A pool's health monitor."""
 
-    schema, kind = resource.MONITOR, "monitor"
+    schema, kind = resource_schema(loadbalancer.Monitor), "monitor"
     references = (("poolId", "pool"),)
     replaced_by = frozenset({"poolId", "region", "tenantId", "type"})
     defaults = _ENABLED
@@ -218,11 +207,8 @@ class Monitor(OpenStackResource):
 class Member(OpenStackResource):
     """A server in a pool."""
 
-    schema, kind = resource.MEMBER, "member"
-    references = (
-        ("poolId", "pool"),
-        ("subnetId", "subnet"),
-    )
+    schema, kind = resource_schema(loadbalancer.Member), "member"
+    references = (("poolId", "pool"), ("subnetId", "subnet"))
     replaced_by = frozenset({"address", "poolId", "protocolPort", "region", "subnetId", "tenantId"})
     defaults = _ENABLED
     cloud_defaults = MappingProxyType({"tenantId": PROJECT, "weight": 1})

@@ -4,19 +4,21 @@ import ipaddress
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.openstack import resource
+from pulumi_openstack import networking
+
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependent_ids, dependents
 from talos_stacks.simulator.fake_providers.openstack.network import allocate_address
 from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT, OpenStackResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import Properties
 
 
 class SecGroup(OpenStackResource):
     """A security group. Its rules do not block its deletion."""
 
-    schema, kind = resource.SECURITY_GROUP, "security group"
+    schema, kind = resource_schema(networking.SecGroup), "security group"
     replaced_by = frozenset({"deleteDefaultRules", "region", "tenantId"})
     cloud_defaults = MappingProxyType({"stateful": True, "tenantId": PROJECT})
 
@@ -24,13 +26,10 @@ class SecGroup(OpenStackResource):
 class SecGroupRule(OpenStackResource):
     """A rule of a security group."""
 
-    schema, kind = resource.SECURITY_GROUP_RULE, "security group rule"
-    references = (
-        ("securityGroupId", "security group"),
-        ("remoteGroupId", "security group"),
-    )
+    schema, kind = resource_schema(networking.SecGroupRule), "security group rule"
+    references = (("securityGroupId", "security group"), ("remoteGroupId", "security group"))
     weak_references = frozenset({"securityGroupId"})
-    replaced_by = frozenset(resource.SECURITY_GROUP_RULE.inputs)
+    replaced_by = frozenset(schema.inputs)
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a port range without TCP or UDP, a prefix of the wrong IP family, and a duplicate rule."""
@@ -48,12 +47,8 @@ class SecGroupRule(OpenStackResource):
 class Port(OpenStackResource):
     """A port with at most one explicit address per IP family. The lab does not assign addresses."""
 
-    schema, kind = resource.PORT, "port"
-    references = (
-        ("networkId", "network"),
-        ("fixedIps.*.subnetId", "subnet"),
-        ("securityGroupIds.*", "security group"),
-    )
+    schema, kind = resource_schema(networking.Port), "port"
+    references = (("networkId", "network"), ("fixedIps.*.subnetId", "subnet"), ("securityGroupIds.*", "security group"))
     replaced_by = frozenset({"deviceId", "deviceOwner", "macAddress", "networkId", "region", "tenantId", "valueSpecs"})
     computed = ("macAddress",)
     cloud_defaults = MappingProxyType({"adminStateUp": True, "binding": {"vnicType": "normal"}, "tenantId": PROJECT})
@@ -79,9 +74,8 @@ class Port(OpenStackResource):
         for attribute, fixed in zip(("address", "second"), planned["fixedIps"], strict=False):
             if planned["networkId"] not in inventory[fixed["subnetId"]]["uses"]:
                 raise ProviderError(f"subnet {fixed['subnetId']} is not of network {planned['networkId']}")
-            attributes[attribute] = allocate_address(fixed["ipAddress"], fixed["subnetId"], resource_id, inventory)[
-                "address"
-            ]
+            allocate_address(fixed["ipAddress"], fixed["subnetId"], resource_id, inventory)
+            attributes[attribute] = fixed["ipAddress"]
         return attributes
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
@@ -93,11 +87,8 @@ class Port(OpenStackResource):
 class PortSecGroupAssociate(OpenStackResource):
     """Additional security groups for a preexisting port."""
 
-    schema, kind = resource.PORT_GROUPS, "groups of a port"
-    references = (
-        ("portId", "port"),
-        ("securityGroupIds.*", "security group"),
-    )
+    schema, kind = resource_schema(networking.PortSecGroupAssociate), "groups of a port"
+    references = (("portId", "port"), ("securityGroupIds.*", "security group"))
     replaced_by = frozenset({"portId", "region"})
     cloud_defaults = MappingProxyType({})
     unread = ("securityGroupIds",)
@@ -112,7 +103,7 @@ class PortSecGroupAssociate(OpenStackResource):
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Return the port's groups."""
-        return await super().read(self._key(resource_id, state), state)
+        return await super().read(self.new_id(state), state)
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Return the port's groups, none of which counts as added."""
@@ -120,22 +111,18 @@ class PortSecGroupAssociate(OpenStackResource):
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Exchange the added groups."""
-        return await super().update(self._key(resource_id, state), state, planned, inputs)
+        return await super().update(self.new_id(state), state, planned, inputs)
 
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Remove the added groups, also those that the port had before."""
         with self._cloud.transaction() as inventory:
             if port := inventory.get(state["portId"]):
                 port["uses"] = [used for used in port["uses"] if used not in (state.get("securityGroupIds") or ())]
-        await super().delete(self._key(resource_id, state), state)
+        await super().delete(self.new_id(state), state)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         """Return all groups of the port."""
         return {"allSecurityGroupIds": groups_of(state["portId"], inventory)}
-
-    def _key(self, resource_id: str, state: Properties) -> str:
-        """In a lab of an earlier release, the ID is a key of its own."""
-        return self.new_id(state) if resource_id == state["portId"] else resource_id
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a port without port security."""
@@ -145,8 +132,7 @@ class PortSecGroupAssociate(OpenStackResource):
 
 def describe_port(port: str, inventory: Inventory) -> Properties:
     """Return the attributes that a port's resource and the function ``getPort`` have in common."""
-    servers = (key for key, entry in inventory.items() if entry["kind"] == "server" and port in entry["uses"])
-    server = next(servers, "")
+    server = attached_server(port, inventory)
     zone = get(inventory, server, "state", "availabilityZone", default="nova")
     return {
         "allFixedIps": [inventory[port][key] for key in ("address", "second") if key in inventory[port]],
@@ -157,6 +143,11 @@ def describe_port(port: str, inventory: Inventory) -> Properties:
         "name": inventory[port]["name"],
         "networkId": network_of(port, inventory),
     }
+
+
+def attached_server(port: str, inventory: Inventory) -> str:
+    """Return the ID of a port's server, or an empty string."""
+    return next(iter(dependent_ids(inventory, port, "server")), "")
 
 
 def groups_of(port: str, inventory: Inventory) -> list[str]:

@@ -1,10 +1,12 @@
 """The fake ``openstack`` provider and its resource types."""
 
+import pulumi_openstack
+
 from talos_stacks.simulator.fake_providers.cloud import CloudProvider
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.openstack import network, port, resource, server, storage
+from talos_stacks.simulator.fake_providers.openstack import network, port, server, storage
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
-from talos_stacks.simulator.fake_providers.openstack.server import functions
+from talos_stacks.simulator.fake_providers.sdk import plugin_version, resource_schema
 
 KINDS = (
     *(network.Network, network.Subnet, network.Router, network.RouterInterface, network.FloatingIpAssociate),
@@ -19,11 +21,11 @@ class Openstack(CloudProvider):
     """The simulated part of the ``openstack`` package."""
 
     name = "openstack"
-    version = resource.VERSION
-    configuration = resource.CONFIGURATION
+    version = plugin_version(pulumi_openstack)
+    configuration = resource_schema(pulumi_openstack.Provider).inputs
 
     def __init__(self, cloud: Cloud | None = None) -> None:
         """``cloud`` defaults to the running lab's."""
         cloud = cloud or Cloud(SimulatorClient())
         super().__init__(cloud, KINDS)
-        self.functions = functions(cloud)
+        self.functions = server.functions(cloud)

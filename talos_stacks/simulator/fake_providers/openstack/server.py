@@ -9,12 +9,14 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
+from pulumi_openstack import compute
+
 from talos_stacks.simulator.fake_providers.cloud import Cloud, Inventory, dependents
-from talos_stacks.simulator.fake_providers.openstack import resource
 from talos_stacks.simulator.fake_providers.openstack.port import describe_port, groups_of, mac, network_of
 from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT, OpenStackResource
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
 
 _MISSING = "unknown"
@@ -68,8 +70,8 @@ def functions(cloud: Cloud) -> Mapping[str, Callable[[Properties], Properties]]:
 class ServerGroup(OpenStackResource):
     """A server group."""
 
-    schema, kind = resource.SERVER_GROUP, "server group"
-    replaced_by = frozenset(resource.SERVER_GROUP.inputs)
+    schema, kind = resource_schema(compute.ServerGroup), "server group"
+    replaced_by = frozenset(schema.inputs)
     cloud_defaults = MappingProxyType({"rules": {"maxServerPerHost": 0}})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
@@ -89,7 +91,7 @@ class ServerGroup(OpenStackResource):
 class NovaServer(OpenStackResource):
     """A server on one port."""
 
-    schema, kind = resource.SERVER, "server"
+    schema, kind = resource_schema(compute.Instance), "server"
     replaced_by = frozenset(
         {"availabilityZone", "availabilityZoneHints", "blockDevices", "configDrive", "hypervisorHostname", "keyPair"}
         | {"networkMode", "networks", "region", "schedulerHints", "userData"}

@@ -7,14 +7,16 @@ from string import ascii_lowercase
 from types import MappingProxyType
 from typing import Any
 
+from pulumi_openstack import blockstorage, compute, images
+
 from talos_stacks.simulator.fake_providers import machines
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
-from talos_stacks.simulator.fake_providers.openstack import resource
 from talos_stacks.simulator.fake_providers.openstack.cloud import Cloud
 from talos_stacks.simulator.fake_providers.openstack.resource import PROJECT, OpenStackResource
 from talos_stacks.simulator.fake_providers.openstack.server import describe_disks, require_unlocked
 from talos_stacks.simulator.fake_providers.resource import ProviderError
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _FORMATS = ("raw", "qcow2", "iso", "vmdk", "vdi", "ami", "ari", "aki", "vhd")
@@ -23,7 +25,7 @@ _FORMATS = ("raw", "qcow2", "iso", "vmdk", "vdi", "ami", "ari", "aki", "vhd")
 class Image(OpenStackResource):
     """An image. It cannot be deleted while a server or volume uses it, as in clouds whose volumes are clones."""
 
-    schema, kind = resource.IMAGE, "image"
+    schema, kind = resource_schema(images.Image), "image"
     replaced_by = frozenset(
         {"containerFormat", "decompress", "diskFormat", "imageId", "imageSourceUrl", "localFilePath", "region"}
     )
@@ -78,7 +80,7 @@ class Image(OpenStackResource):
 class Volume(OpenStackResource):
     """A volume."""
 
-    schema, kind = resource.VOLUME, "volume"
+    schema, kind = resource_schema(blockstorage.Volume), "volume"
     references = (("imageId", "image"),)
     replaced_by = frozenset(
         {"availabilityZone", "backupId", "consistencyGroupId", "imageId", "region", "snapshotId", "sourceReplica"}
@@ -127,12 +129,9 @@ class Volume(OpenStackResource):
 class VolumeAttach(OpenStackResource):
     """The attachment of a volume to a server. A volume has at most one."""
 
-    schema, kind = resource.VOLUME_ATTACH, "attachment"
-    references = (
-        ("instanceId", "server"),
-        ("volumeId", "volume"),
-    )
-    replaced_by = frozenset(resource.VOLUME_ATTACH.inputs) - {"device"}
+    schema, kind = resource_schema(compute.VolumeAttach), "attachment"
+    references = (("instanceId", "server"), ("volumeId", "volume"))
+    replaced_by = frozenset(schema.inputs) - {"device"}
     cloud_defaults = MappingProxyType({})
     optional_computed = ("device",)
 

@@ -10,9 +10,9 @@ from urllib.parse import urlsplit
 
 from talos_stacks.simulator.fake_providers import machines
 from talos_stacks.simulator.fake_providers.proxmoxve import power, site
-from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
-from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, warn
-from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
+from talos_stacks.simulator.fake_providers.proxmoxve.session import ProxmoxResource
+from talos_stacks.simulator.fake_providers.resource import ProviderError, warn
+from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _DEFAULTS: Properties = {"overwrite": True, "overwriteUnmanaged": False, "uploadTimeout": 600, "verify": True}
@@ -24,18 +24,13 @@ _FORWARDING_SECONDS = 30
 """How long ``proxy_request`` in pve-http-server waits for the host to which it has forwarded a call."""
 
 
-class File(Resource):
+class File(ProxmoxResource):
     """A downloaded file. Its id is ``DATASTORE:CONTENT/NAME``."""
 
     replaced_by = frozenset(
         {"contentType", "datastoreId", "nodeName", "url", "checksum", "checksumAlgorithm", "fileName", "size"}
         | {"decompressionAlgorithm"}
     )
-
-    def __init__(self, schema: ResourceSchema, session: Session) -> None:
-        """``schema`` selects one of the SDK's two names for this resource."""
-        self.schema = schema
-        self._session = session
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject what the provider and Proxmox VE reject before downloading the file."""

@@ -3,24 +3,20 @@
 import re
 from collections import Counter
 
-from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
-from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource
-from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
+from talos_stacks.simulator.fake_providers.proxmoxve.session import ProxmoxResource
+from talos_stacks.simulator.fake_providers.resource import ProviderError
+from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _NAME = re.compile(r"[A-Za-z0-9_.-]+")
 _DEVICE = re.compile(r"[0-9A-Fa-f]{4}:[0-9A-Fa-f]{4}")
 
 
-class Pool(Resource):
+class Pool(ProxmoxResource):
     """A resource pool. Its id is its name."""
 
     replaced_by = frozenset({"poolId"})
     uses_plugin_sdk = True
-
-    def __init__(self, schema: ResourceSchema, session: Session) -> None:
-        self.schema = schema
-        self._session = session
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject an invalid pool name."""
@@ -69,10 +65,6 @@ class Pool(Resource):
             raise ProviderError(f"pool '{resource_id}' does not exist")
         return resource_id, {**pool, "poolId": resource_id, "members": self._members(resource_id)}
 
-    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Store the new comment."""
-        return planned
-
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the pool, unless it has members."""
         self._session.authorize()
@@ -83,15 +75,10 @@ class Pool(Resource):
             changed["pools"].pop(resource_id, None)
 
 
-class PciMapping(Resource):
+class PciMapping(ProxmoxResource):
     """A PCI resource mapping. Its id is its name."""
 
     replaced_by = frozenset({"name"})
-
-    def __init__(self, schema: ResourceSchema, session: Session) -> None:
-        """``schema`` selects one of the SDK's two names for this resource."""
-        self.schema = schema
-        self._session = session
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject a device id that is not a vendor:device pair."""

@@ -1,9 +1,7 @@
 """The power of VMs and hosts, and the simulated machine behind each VM.
 
-``ha`` in a VM's entry is True or ``started``, or ``stopped``, ``error`` or ``ignored``.
-
-The VMs' configurations are in the cluster file system, so they stay listed and keep their IDs. A request with
-``proxyto => 'node'`` fails, which includes all that read or change a VM or a file.
+The configurations of the VMs are in the cluster file system, so those on a host that is down stay listed and keep their
+IDs. A request with ``proxyto => 'node'`` to such a host fails, which includes all that read or change a VM or a file.
 """
 
 import ipaddress
@@ -63,7 +61,7 @@ def static_address(planned: Properties) -> str:
     return "" if address in (None, "dhcp") else str(ipaddress.ip_interface(address).ip)
 
 
-def describe_disks(attached: list[Properties], controller: str = "virtio-scsi-single") -> list[dict[str, Any]]:
+def describe_disks(attached: list[Properties], controller: str) -> list[dict[str, Any]]:
     """Return the hardware description of a VM's disks, starting with the one that has the image."""
     letters: dict[str, int] = {}
     described: list[dict[str, Any]] = []

@@ -1,6 +1,5 @@
 """The fake ``proxmoxve`` provider: its schemas, its resource types and its functions."""
 
-from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 
 import pulumi_proxmoxve
@@ -11,7 +10,6 @@ from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import power, session, site
 from talos_stacks.simulator.fake_providers.proxmoxve.download import File
 from talos_stacks.simulator.fake_providers.proxmoxve.pool import PciMapping, Pool
-from talos_stacks.simulator.fake_providers.proxmoxve.power import is_running
 from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.proxmoxve.vm import Vm
@@ -31,25 +29,13 @@ SECRETS: NestedSecrets = frozenset(
 )
 
 _VERSION = plugin_version(pulumi_proxmoxve)
-CONFIGURATION = resource_schema(pulumi_proxmoxve.Provider, pulumi_proxmoxve.ProviderArgs, SECRETS).inputs
-VM = resource_schema(pulumi_proxmoxve.VmLegacy, pulumi_proxmoxve.VmLegacyArgs, SECRETS)
-POOL = resource_schema(pulumi_proxmoxve.PoolLegacy, pulumi_proxmoxve.PoolLegacyArgs, SECRETS)
-FILE = resource_schema(download.File, download.FileArgs, SECRETS)
-FILE_LEGACY = resource_schema(download.FileLegacy, download.FileLegacyArgs, SECRETS)
-PCI = resource_schema(mapping.Pci, mapping.PciArgs, SECRETS)
-PCI_LEGACY = resource_schema(mapping.PciLegacy, mapping.PciLegacyArgs, SECRETS)
-
-
-def functions(
-    session: Session, machines: SimulatorClient | None = None
-) -> Mapping[str, Callable[[Properties], Properties | Awaitable[Properties]]]:
-    """Return the functions by token. Their filters are not simulated. Only ``getVm`` needs the machines."""
-    return {
-        **({} if machines is None else {"proxmoxve:index/getVm:getVm": partial(_vm, session, machines)}),
-        "proxmoxve:index/getVmsLegacy:getVmsLegacy": partial(_vms, session),
-        "proxmoxve:index/getContainersLegacy:getContainersLegacy": partial(_containers, session),
-        "proxmoxve:index/getDatastores:getDatastores": partial(_datastores, session),
-    }
+CONFIGURATION = resource_schema(pulumi_proxmoxve.Provider, SECRETS).inputs
+VM = resource_schema(pulumi_proxmoxve.VmLegacy, SECRETS)
+POOL = resource_schema(pulumi_proxmoxve.PoolLegacy, SECRETS)
+FILE = resource_schema(download.File, SECRETS)
+FILE_LEGACY = resource_schema(download.FileLegacy, SECRETS)
+PCI = resource_schema(mapping.Pci, SECRETS)
+PCI_LEGACY = resource_schema(mapping.PciLegacy, SECRETS)
 
 
 async def _vm(session: Session, machines: SimulatorClient, arguments: Properties) -> Properties:
@@ -57,7 +43,7 @@ async def _vm(session: Session, machines: SimulatorClient, arguments: Properties
     vm = session.store.read()["vms"].get(str(arguments["id"]))
     if vm is None or vm["node"] != arguments["nodeName"]:
         raise ProviderError(f"VM {arguments['id']} was not found on node {arguments['nodeName']}")
-    status = "running" if await is_running(vm, machines) else "stopped"
+    status = "running" if await power.is_running(vm, machines) else "stopped"
     return {**arguments, "name": vm["name"], "status": status}
 
 
@@ -118,7 +104,13 @@ class Proxmoxve(Provider):
             PciMapping(PCI, self._session),
             PciMapping(PCI_LEGACY, self._session),
         )
-        self.functions = functions(self._session, machines)
+        self.functions = {
+            "proxmoxve:index/getVm:getVm": partial(_vm, self._session, machines),
+            # The filters of these functions are not simulated.
+            "proxmoxve:index/getVmsLegacy:getVmsLegacy": partial(_vms, self._session),
+            "proxmoxve:index/getContainersLegacy:getContainersLegacy": partial(_containers, self._session),
+            "proxmoxve:index/getDatastores:getDatastores": partial(_datastores, self._session),
+        }
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Reject a missing endpoint or missing credentials."""

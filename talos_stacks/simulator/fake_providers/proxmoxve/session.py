@@ -12,8 +12,8 @@ from talos_stacks.simulator.fake_providers.proxmoxve import site
 from talos_stacks.simulator.fake_providers.proxmoxve.power import check_online
 from talos_stacks.simulator.fake_providers.proxmoxve.site import missing_permission
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
-from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource
+from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import State
 from talos_stacks.simulator.fake_providers.values import Properties, Value
 
@@ -97,15 +97,19 @@ class Session:
         check_online(self.store.read(), host)
 
 
+class ProxmoxResource(Resource):
+    """A resource type that calls the API through its provider's session."""
+
+    def __init__(self, schema: ResourceSchema, session: Session) -> None:
+        """``schema`` is an argument because the SDK has two names for some resource types."""
+        self.schema = schema
+        self._session = session
+
+
 def is_valid_token(store: Store, token: str) -> bool:
-    """Return whether a token has a UUID as its secret, and is not revoked."""
+    """Return whether a token has a UUID as its secret, and the lab lists neither it nor its ID as revoked."""
     match = _TOKEN.fullmatch(token)
-    return match is not None and _is_uuid(match["secret"]) and not _is_revoked(store, token)
-
-
-def _is_revoked(store: Store, token: str) -> bool:
-    """Return whether the lab lists a token, or its ID, as revoked."""
-    return store.is_revoked(token, token.rpartition("=")[0])
+    return match is not None and _is_uuid(match["secret"]) and not store.is_revoked(token, token.rpartition("=")[0])
 
 
 def _is_uuid(text: str) -> bool:
@@ -116,7 +120,7 @@ def _is_uuid(text: str) -> bool:
     return True
 
 
-def allowed(state: State) -> list[str]:
+def allowed_tags(state: State) -> list[str]:
     """Return what ``get_allowed_tags`` does. With ``user-allow=free``, the token may also set others."""
     options, is_privileged = site.datacenter_options(), not site.lacks_privilege("Sys.Modify")
     tags = set()
@@ -129,13 +133,13 @@ def allowed(state: State) -> list[str]:
     return sorted(tags | registered if is_privileged else tags - registered)
 
 
-def check(state: State, old: Collection[str], new: Collection[str]) -> None:
+def check_tags(state: State, old: Collection[str], new: Collection[str]) -> None:
     """Raise ApiError if the token may not add or remove one of the tags (``assert_tag_permissions``)."""
     if not site.lacks_privilege("Sys.Modify"):
         return
     registered = site.datacenter_options().get("registered-tags", ())
     for tag in sorted(set(new) - set(old)) + sorted(set(old) - set(new)):
-        if tag in registered or (_policy() != "free" and tag not in allowed(state)):
+        if tag in registered or (_policy() != "free" and tag not in allowed_tags(state)):
             raise missing_permission(f"/, Sys.Modify for modifying tag '{tag}'")
 
 

@@ -1,15 +1,14 @@
 """The state file of the fake Proxmox VE, with the long tasks of its VMs and the locks on its datastores.
 
-A task ends at the time ``ends``, or once clients have seen it run ``polls`` times. It needs no client to end.
-It fails if it has ``error``. ``nextMove`` holds these three keys for the task of the next move.
-
 A VM's entry has its current configuration in ``has``, in the provider's format. A test may set these keys beside it:
 
 - ``pending``: disks by interface, and other properties by name, that the next start applies
 - ``unused``: the names or IDs of detached volumes
 - ``snapshots``, ``lock``, ``replication`` (a list of hosts), and ``hung`` for a guest that ignores a shutdown
-- ``ha``: see ``power``
-- ``task``, ``migration`` and ``nextMove``: see ``tasks``
+- ``ha``: True or ``started``, or ``stopped``, ``error`` or ``ignored``
+- ``task`` and ``migration``: a task that ends at the time ``ends``, even without a client, or once clients have seen it
+  run ``polls`` times. It fails if it has ``error``.
+- ``nextMove``: these three keys for the task of the next move
 """
 
 import asyncio

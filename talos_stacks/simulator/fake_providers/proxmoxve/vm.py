@@ -4,28 +4,12 @@ from collections import Counter
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
-from talos_stacks.simulator.fake_providers.proxmoxve import (
-    power,
-    session,
-    site,
-    vm_migration,
-    vm_rules,
-    vm_state,
-    vm_update,
-    volumes,
-)
-from talos_stacks.simulator.fake_providers.proxmoxve import store as tasks
-from talos_stacks.simulator.fake_providers.proxmoxve.power import (
-    describe_disks,
-    drop_predecessors,
-    hardware,
-    is_running,
-    static_address,
-)
-from talos_stacks.simulator.fake_providers.proxmoxve.session import Session
-from talos_stacks.simulator.fake_providers.proxmoxve.store import StorageLocks
+from talos_stacks.simulator.fake_providers.proxmoxve import power, site, vm_migration, vm_rules, vm_state, vm_update
+from talos_stacks.simulator.fake_providers.proxmoxve.session import ProxmoxResource, Session, check_tags
+from talos_stacks.simulator.fake_providers.proxmoxve.store import StorageLocks, check_idle, check_unlocked
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import VmUpdate
-from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, Resource, get, warn
+from talos_stacks.simulator.fake_providers.proxmoxve.volumes import with_pending
+from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.terraform import with_stored_zeros
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
@@ -39,7 +23,7 @@ _ROOT_ONLY = {"kvmArguments": "args", "hookScriptFileId": "hookscript"}
 _TOO_OLD = frozenset({"qemu32", "qemu64", "kvm32", "kvm64", "486", "pentium", "pentium2", "pentium3", "athlon"})
 
 
-class Vm(Resource):
+class Vm(ProxmoxResource):
     """A VM. Its id is its VMID. The source is proxmoxtf/resource/vm/vm.go in bpg/terraform-provider-proxmox."""
 
     uses_plugin_sdk = is_autonamed = True
@@ -47,8 +31,7 @@ class Vm(Resource):
     optional_computed = vm_rules.COMPUTED
 
     def __init__(self, schema: ResourceSchema, session: Session, machines: SimulatorClient) -> None:
-        self.schema = schema
-        self._session = session
+        super().__init__(schema, session)
         self._machines = machines
         self._storage_locks = StorageLocks()
 
@@ -60,7 +43,7 @@ class Vm(Resource):
         """The VMID, MAC addresses and guest agent data are computed."""
         planned = {**({} if state else dict.fromkeys(_COMPUTED, UNKNOWN)), **inputs}
         if "disks" in inputs:
-            planned["disks"] = vm_update.plan(state, inputs["disks"])
+            planned["disks"] = vm_update.plan_disks(state, inputs["disks"])
         tags, previous = inputs.get("tags"), get(state, "tags", default=[])
         if isinstance(tags, list) and Counter(tags) == Counter(previous):  # The order is ignored, but not the number.
             planned["tags"] = previous
@@ -80,18 +63,18 @@ class Vm(Resource):
         self._check_token_permissions(planned)
         if self._session.uses_token and "cdrom" in planned and get(planned, "cdrom", "fileId") in (None, "", "cdrom"):
             # ``$check_storage_access`` in qemu-server's API: that is the host's drive, and the guide's role lacks this.
-            raise ProviderError("received an HTTP 403 response - Reason: Permission check failed (/, Sys.Console)")
+            raise site.missing_permission("/, Sys.Console")
         for datastore in dict.fromkeys(vm_state.datastores(planned).values()):
             await self._storage_locks.allocate(planned["nodeName"], datastore)
         with self._session.store.transaction() as state:
             number = vm_state.allocate_vmid(planned, state)
             vm = vm_state.with_computed({**planned, "vmId": number})
             if "disks" in vm:
-                vm["disks"] = vm_update.create(vm)
+                vm["disks"] = vm_update.create_disks(vm)
             image = vm_state.boot_image(vm, state)
             vm_state.check_references(vm, state)
             if self._session.uses_token:
-                session.check(state, (), vm.get("tags") or ())
+                check_tags(state, (), vm.get("tags") or ())
             state["vms"][str(number)] = vm_state.new_entry(vm, image)
         try:
             if vm["started"] and not vm.get("template"):
@@ -120,9 +103,9 @@ class Vm(Resource):
             await warn(f"VM {vm['name']} will be unreachable: Talos halts on CPU type {cpu}, which lacks x86-64-v2")
         else:
             await _wait_for_agent(vm, image)
-            await drop_predecessors(self._session.store, self._machines, vm)
+            await power.drop_predecessors(self._session.store, self._machines, vm)
             uuid = self._session.store.read()["vms"][str(vm["vmId"])]["uuid"]
-            await self._machines.create(hardware(uuid, vm, image))
+            await self._machines.create(power.hardware(uuid, vm, image))
             if vm_state.is_cut_off(vm):
                 await self._machines.set_connected(uuid, is_connected=False)
             with self._session.store.transaction() as state:
@@ -135,9 +118,9 @@ class Vm(Resource):
         if stored is None:
             return None
         self._session.reach(stored["node"])
-        reported = vm_state.reported(stored, state, running=await is_running(stored, self._machines))
+        reported = vm_state.reported(stored, state, running=await power.is_running(stored, self._machines))
         configuration = {name: value for name, value in reported.items() if name not in _NOT_REFRESHED}
-        disks = {"disks": vm_update.read(state, reported["disks"])} if "disks" in state else {}
+        disks = {"disks": vm_update.read_disks(state, reported["disks"])} if "disks" in state else {}
         return {**state, **configuration, **disks}
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
@@ -150,8 +133,8 @@ class Vm(Resource):
         if stored is None:
             raise ProviderError(f"VM {number} does not exist")
         self._session.reach(stored["node"])
-        reported = vm_state.reported(stored, {}, running=await is_running(stored, self._machines))
-        return number, {**reported, "disks": vm_update.imported(reported["disks"])}
+        reported = vm_state.reported(stored, {}, running=await power.is_running(stored, self._machines))
+        return number, {**reported, "disks": vm_update.imported_disks(reported["disks"])}
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the VM, and reboot it if the real provider would. A VM that then fails to start stays off."""
@@ -169,8 +152,8 @@ class Vm(Resource):
         vm_update.check_host(resource_id, stored["node"], vm["nodeName"])
         vm_state.check_references(vm, before)
         if self._session.uses_token and "tags" in changed_properties(state, vm):
-            session.check(before, stored["has"].get("tags") or (), vm.get("tags") or ())
-        stored["running"] = await is_running(stored, self._machines)
+            check_tags(before, stored["has"].get("tags") or (), vm.get("tags") or ())
+        stored["running"] = await power.is_running(stored, self._machines)
         changes_disks, failure = "disks" in changed_properties(state, planned), None
         with self._session.store.transaction() as store:
             updated = store["vms"][resource_id]
@@ -192,7 +175,7 @@ class Vm(Resource):
             await _wait_for_agent(vm, stored["image"])
         if not vm.get("disks"):
             return vm
-        return {**vm, "disks": vm_update.read(vm, volumes.with_pending(updated)["disks"])}  # ``vmUpdate`` ends so
+        return {**vm, "disks": vm_update.read_disks(vm, with_pending(updated)["disks"])}  # ``vmUpdate`` ends so
 
     async def _migrate(self, resource_id: str, state: Properties, planned: Properties) -> None:
         """Migrate the VM before any other change, as ``vmUpdate`` does. HA migrates a VM that it manages."""
@@ -201,9 +184,8 @@ class Vm(Resource):
         needed = ("/", "Sys.Console") if stored.get("ha") else (f"/vms/{resource_id}", "VM.Migrate")
         for path, privilege in (("/", "Sys.Audit"), needed):
             if self._session.uses_token and site.lacks_privilege(privilege):
-                reason = f"Permission check failed ({path}, {privilege})"
-                raise ProviderError(f"received an HTTP 403 response - Reason: {reason}")
-        if power.ha_state(stored) == "ignored" and await is_running(stored, self._machines):
+                raise site.missing_permission(f"{path}, {privilege}")
+        if power.ha_state(stored) == "ignored" and await power.is_running(stored, self._machines):
             raise ProviderError(f"failed to initiate HA migration: service 'vm:{resource_id}' is not HA managed")
         target = planned["nodeName"]
         self._session.reach(target)
@@ -213,9 +195,9 @@ class Vm(Resource):
         """Give the VM's machine the devices and the power state that an update has left in the state file."""
         uuid, old, new = before["uuid"], before["has"], after["has"]
         if new["disks"] and any(old.get(name) != new.get(name) for name in ("disks", "scsiHardware")):
-            await self._machines.set_disks(uuid, describe_disks(new["disks"], new["scsiHardware"]))
-        if static_address(new) not in ("", static_address(old)):
-            await self._machines.set_address(uuid, static_address(new))
+            await self._machines.set_disks(uuid, power.describe_disks(new["disks"], new["scsiHardware"]))
+        if power.static_address(new) not in ("", power.static_address(old)):
+            await self._machines.set_address(uuid, power.static_address(new))
         if not before["machine"]:
             return
         if vm_state.is_cut_off(new) != vm_state.is_cut_off(old):
@@ -234,8 +216,8 @@ class Vm(Resource):
         self._session.reach(state["nodeName"])
         stored = self._session.store.read()["vms"].get(resource_id, {})
         vm_update.check_host(resource_id, stored.get("node"), state["nodeName"])
-        tasks.check_unlocked(stored)
-        tasks.check_idle(stored)
+        check_unlocked(stored)
+        check_idle(stored)
         shuts_down = stored["running"] and get(state, "agent", "enabled") and not state.get("stopOnDestroy")
         if shuts_down and stored.get("hung"):
             self._mark_stopped(resource_id)
@@ -252,13 +234,11 @@ class Vm(Resource):
             return
         for index, device in enumerate(get(planned, "hostpcis", default=[])):
             if device.get("id"):
-                raise ProviderError(
-                    "received an HTTP 500 response - Reason: only root can set "
-                    f"'{device['device']}' config for non-mapped devices: use hostpcis[{index}].mapping"
-                )
+                hint = f"use hostpcis[{index}].mapping"
+                raise site.ApiError(f"only root can set '{device['device']}' config for non-mapped devices: {hint}")
         for name, option in _ROOT_ONLY.items():
             if planned.get(name):
-                raise ProviderError(f"received an HTTP 500 response - Reason: only root can set '{option}' config")
+                raise site.ApiError(f"only root can set '{option}' config")
 
 
 async def _wait_for_agent(vm: Properties, image: dict[str, Any]) -> None:

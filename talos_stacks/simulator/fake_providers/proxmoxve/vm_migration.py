@@ -11,9 +11,8 @@ from typing import Any
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import site, vm_state
-from talos_stacks.simulator.fake_providers.proxmoxve import store as tasks
 from talos_stacks.simulator.fake_providers.proxmoxve.power import is_running
-from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.simulator.fake_providers.proxmoxve.store import Store, check_idle, check_unlocked
 from talos_stacks.simulator.fake_providers.proxmoxve.volumes import unused, volume_id
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.settings import speed
@@ -77,8 +76,8 @@ async def migrate(store: Store, machines: SimulatorClient, number: str, target: 
     """Migrate a VM, live if it runs. Raises ProviderError. The task goes on if this process ends or gives up."""
     vm = store.read()["vms"][number]
     vm["running"] = await is_running(vm, machines)
-    tasks.check_unlocked(vm)
-    tasks.check_idle(vm)
+    check_unlocked(vm)
+    check_idle(vm)
     for problem in _problems(vm, target):
         raise ProviderError(f"VM migrate: migration aborted: {problem}")
     seconds = _SECONDS + _SECONDS_PER_LOCAL_DISK * len(local_volumes(vm))

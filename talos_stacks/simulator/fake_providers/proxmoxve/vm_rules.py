@@ -67,7 +67,7 @@ COMPUTED = (
     *(f"initialization.{name}DataFileId" for name in ("meta", "network", "user", "vendor")),
 )
 """The provider suppresses the diff of an unset ``initialization.interface``, which has the same effect.
-``disks.pathInDatastore`` is computed too; see ``vm_disks``."""
+``disks.pathInDatastore`` is computed too; see ``vm_update.plan_disks``."""
 
 
 _CPU_NAMES = """

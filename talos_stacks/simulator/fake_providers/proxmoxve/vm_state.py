@@ -31,12 +31,11 @@ def allocate_vmid(planned: Properties, state: State) -> int:
     if requested is UNKNOWN or requested == -1:
         return next(number for number in range(100, 1_000_000) if str(number) not in state["vms"])
     if host := site.containers().get(requested):
-        message = f"unable to create VM {requested} - CT {requested} already exists on node '{host}'"
-        raise ProviderError(f"received an HTTP 500 response - Reason: {message}")
+        raise site.ApiError(f"unable to create VM {requested} - CT {requested} already exists on node '{host}'")
     if str(requested) in state["vms"]:
         owner = state["vms"][str(requested)]
         message = f"unable to create VM {requested} - VM {requested} already exists on node '{owner['node']}'"
-        raise ProviderError(f"received an HTTP 500 response - Reason: {message} (it is {owner['name']})")
+        raise site.ApiError(f"{message} (it is {owner['name']})")
     return int(requested)
 
 
@@ -44,7 +43,7 @@ def check_references(vm: Properties, state: State) -> None:
     """Raise ProviderError for a missing pool or an unsuitable datastore."""
     pool, node = vm.get("poolId"), vm["nodeName"]
     if pool and pool not in state["pools"]:
-        raise ProviderError(f"received an HTTP 500 response - Reason: pool '{pool}' does not exist")
+        raise site.ApiError(f"pool '{pool}' does not exist")
     for subject, datastore in datastores(vm).items():
         site.check_disk(node, datastore, subject)
 
@@ -148,7 +147,7 @@ def _cloud_init(drive: Properties) -> Properties:
     if site.holds_files(drive["datastoreId"]):
         file_format = file_format or "qcow2"
     elif file_format == "qcow2":
-        raise ProviderError("received an HTTP 500 response - Reason: unsupported format 'qcow2'")
+        raise site.ApiError("unsupported format 'qcow2'")
     else:
         file_format = ""
     return {"interface": "ide2", "upgrade": True, **drive, "fileFormat": file_format}

@@ -57,7 +57,7 @@ def replacements(state: Properties, planned: Properties, changed: list[str]) -> 
 
 
 def needs_reboot(changed: list[str]) -> list[str]:
-    """Return the changed properties that take effect only after a reboot. ``vm_disks`` decides for the disks."""
+    """Return the changed properties that take effect only after a reboot. ``_write`` decides for the disks."""
     return sorted(name for name in changed if name not in _LIVE and name != "disks")
 
 
@@ -89,7 +89,7 @@ def _both_differ(state: Properties, planned: Properties, *path: str) -> bool:
     return old is not None and new is not None and old != new
 
 
-def plan(state: Properties | None, disks: Value) -> Value:
+def plan_disks(state: Properties | None, disks: Value) -> Value:
     """Return the disks with their computed volumes. schema.go makes them a list, so a volume stays at its position."""
     if not isinstance(disks, list):
         return disks
@@ -101,7 +101,7 @@ def plan(state: Properties | None, disks: Value) -> Value:
     ]
 
 
-def create(vm: Properties) -> list[Properties]:
+def create_disks(vm: Properties) -> list[Properties]:
     """Return the disks of a new VM."""
     stored: Entry = {"has": {"vmId": vm["vmId"], "disks": []}}
     for planned in get(vm, "disks", default=[]):
@@ -155,7 +155,7 @@ def _grow(stored: Entry, disks: list[Properties]) -> None:
             stored.get("pending", {}).get(interface, {})["size"] = size
 
 
-def read(state: Properties, current: list[Properties]) -> list[Properties]:
+def read_disks(state: Properties, current: list[Properties]) -> list[Properties]:
     """Return the disks as ``Read`` in disk.go does: those of the state in its order, with a gap for a missing one."""
     attached = {disk["interface"]: disk for disk in current}
     disks = []
@@ -168,7 +168,7 @@ def read(state: Properties, current: list[Properties]) -> list[Properties]:
     return disks
 
 
-def imported(current: list[Properties]) -> list[Properties]:
+def imported_disks(current: list[Properties]) -> list[Properties]:
     """Return all disks, as an import reads them."""
     return [{**_READ_DEFAULTS, **disk} for disk in current]
 

@@ -4,7 +4,7 @@ The rules are those of PVE/QemuServer.pm and PVE/API2/Qemu.pm in qemu-server 9.2
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from itertools import count
 from typing import Any
 
@@ -75,10 +75,10 @@ def check_datastore(host: str, name: str) -> None:
         raise invalid_parameter("storage", f"storage '{name}' does not support vm images")
 
 
-def allocate(vm: Entry, datastore: str, file_format: str = "raw", reserved: Iterable[Disk] = ()) -> str:
+def allocate(vm: Entry, datastore: str, file_format: str = "raw") -> str:
     """Return the name of a new volume, which has the first number that is free on the datastore."""
     vm_id = vm["has"]["vmId"]
-    disks = [*vm["has"]["disks"], *unused(vm).values(), *reserved]
+    disks = [*vm["has"]["disks"], *unused(vm).values()]
     names = " ".join(str(disk.get(PATH)) for disk in disks if disk.get("datastoreId") == datastore)
     taken = {int(number) for number in re.findall(rf"vm-{vm_id}-disk-(\d+)", names)}
     name = f"vm-{vm_id}-disk-{next(number for number in count() if number not in taken)}"

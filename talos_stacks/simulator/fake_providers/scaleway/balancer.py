@@ -4,12 +4,14 @@ import re
 from types import MappingProxyType
 from typing import Any
 
+from pulumiverse_scaleway import loadbalancers
+
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.resource import get
-from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.network import attach, private_ips
 from talos_stacks.simulator.fake_providers.scaleway.resource import ScalewayResource
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value
 
 _DURATIONS = (
@@ -32,11 +34,8 @@ def _go_duration(text: Value) -> str:
 class LoadBalancer(ScalewayResource):
     """A load balancer in a private network."""
 
-    schema, kind = resource.BALANCER, "load balancer"
-    references = (
-        ("privateNetworks.*.privateNetworkId", "private network"),
-        ("privateNetworks.*.ipamIds", "address"),
-    )
+    schema, kind = resource_schema(loadbalancers.LoadBalancer), "load balancer"
+    references = (("privateNetworks.*.privateNetworkId", "private network"), ("privateNetworks.*.ipamIds", "address"))
     replaced_by = frozenset({"assignFlexibleIp", "projectId", "zone"})
     defaults = MappingProxyType({"sslCompatibilityLevel": "ssl_compatibility_level_intermediate"})
     optional_computed = tuple(f"privateNetworks.{name}" for name in ("dhcpConfig", "status", "zone"))
@@ -70,7 +69,7 @@ class LoadBalancer(ScalewayResource):
 class Backend(ScalewayResource):
     """The servers behind a load balancer, with their health check."""
 
-    schema, kind = resource.BACKEND, "backend"
+    schema, kind = resource_schema(loadbalancers.Backend), "backend"
     references = (("lbId", "load balancer"),)
     replaced_by = frozenset({"lbId"})
     defaults = MappingProxyType(
@@ -111,11 +110,8 @@ class Backend(ScalewayResource):
 class Frontend(ScalewayResource):
     """A TCP port of a load balancer."""
 
-    schema, kind = resource.FRONTEND, "frontend"
-    references = (
-        ("lbId", "load balancer"),
-        ("backendId", "backend"),
-    )
+    schema, kind = resource_schema(loadbalancers.Frontend), "frontend"
+    references = (("lbId", "load balancer"), ("backendId", "backend"))
     replaced_by = frozenset({"backendId", "lbId"})
     spellings = MappingProxyType({"timeoutClient": _go_duration})
 

@@ -17,7 +17,7 @@ from talos_stacks.simulator.fake_providers.schema import Failure, ResourceSchema
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 from talos_stacks.simulator.machine.http import Response, send_request
-from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_HOST
+from talos_stacks.simulator.stackfile import HTTPS, SCALEWAY_HOST, StackFile
 
 _TIMEOUT = 10.0  # seconds
 _HEAD_SIZE = 4096
@@ -92,11 +92,6 @@ class S3:
         return S3Store(bucket, credential_provider=lambda: keys, **self._options)
 
 
-def preexisting() -> cloud.Inventory:
-    """Return the preexisting resources of the current lab, by id."""
-    return cloud.preexisting(lambda stack: from_cluster(stack.cluster) | from_foundation(stack.foundation))
-
-
 def from_cluster(cluster: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """Return the resources that a cluster topology refers to, by id."""
     platform, nodes = cluster.get("platform") or {}, (cluster.get("network") or {}).get("nodes")
@@ -168,7 +163,7 @@ class Cloud(cloud.Cloud):
         self,
         machines: SimulatorClient,
         store: Store | None = None,
-        preexisting: Callable[[], Mapping[str, Mapping[str, Any]]] = preexisting,
+        preexisting: Callable[[], cloud.Inventory] | None = None,
         storage: S3 | None = None,
     ) -> None:
         """``storage`` defaults to the lab's S3 server."""
@@ -176,6 +171,10 @@ class Cloud(cloud.Cloud):
         self._location: Properties = {}
         self._auth_headers: dict[str, str] = {}
         self.storage = storage or S3()
+
+    def preexisting_in(self, stack: StackFile) -> cloud.Inventory:
+        """Return the resources that the stack's cluster and foundation refer to."""
+        return from_cluster(stack.cluster) | from_foundation(stack.foundation)
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Check the format of each setting. The real provider does the same, without calling the API."""

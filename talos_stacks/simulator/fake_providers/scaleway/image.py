@@ -3,12 +3,15 @@
 from types import MappingProxyType
 from typing import Any
 
+from pulumiverse_scaleway import block, instance
+from pulumiverse_scaleway import object as storage
+
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.fake_providers.resource import ProviderError
-from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
 from talos_stacks.simulator.fake_providers.scaleway.resource import ScalewayResource, derived_uuid
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import Properties
 from talos_stacks.simulator.image_factory.images import read_label
 
@@ -18,7 +21,7 @@ _AVAILABLE, _ERROR = "available", "error"
 class Bucket(ScalewayResource):
     """A bucket in the lab's object storage."""
 
-    schema, kind = resource.BUCKET, "bucket"
+    schema, kind = resource_schema(storage.Bucket), "bucket"
     replaced_by = frozenset({"name", "objectLockEnabled", "projectId", "region"})
     plan_defaults = MappingProxyType({"acl": "private"})
     optional_computed = ("lifecycleRules.id", "versioning")
@@ -53,7 +56,7 @@ class Bucket(ScalewayResource):
 class Snapshot(ScalewayResource):
     """A snapshot imported from a bucket. The provider waits for the import, but does not check its result."""
 
-    schema, kind = resource.SNAPSHOT, "snapshot"
+    schema, kind = resource_schema(block.Snapshot), "snapshot"
     replaced_by = frozenset({"import", "projectId", "zone"})
     unreadable = frozenset({"import"})
 
@@ -83,7 +86,7 @@ class Snapshot(ScalewayResource):
 class Image(ScalewayResource):
     """An image. Its snapshot cannot be deleted while it exists."""
 
-    schema, kind = resource.IMAGE, "image"
+    schema, kind = resource_schema(instance.Image), "image"
     references = (("rootVolumeId", "snapshot"),)
     replaced_by = frozenset({"projectId", "rootVolumeId", "zone"})
     computed = ("state",)

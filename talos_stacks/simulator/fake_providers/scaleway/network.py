@@ -6,19 +6,15 @@ from http import HTTPStatus
 from types import MappingProxyType
 from typing import Any
 
+from pulumiverse_scaleway import ipam, network
+
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, get
 from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
-from talos_stacks.simulator.fake_providers.scaleway.resource import (
-    PRIVATE_IPS,
-    ScalewayResource,
-    derived_uuid,
-    mac,
-    uuid_of,
-    with_bare_ids,
-)
+from talos_stacks.simulator.fake_providers.scaleway.resource import PRIVATE_IPS, ScalewayResource, derived_uuid, uuid_of
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _RESERVED = (0, 1, -2, -1)
@@ -37,7 +33,7 @@ _API_FIELDS = {
 class Vpc(ScalewayResource):
     """A VPC."""
 
-    schema, kind = resource.VPC, "vpc"
+    schema, kind = resource_schema(network.Vpc), "vpc"
     replaced_by = frozenset({"enableTransitivity", "projectId", "region"})
     constants = MappingProxyType({"enableCustomRoutesPropagation": True, "enableRouting": True})
 
@@ -45,7 +41,7 @@ class Vpc(ScalewayResource):
 class PrivateNetwork(ScalewayResource):
     """A private network with one IPv4 subnet."""
 
-    schema, kind = resource.PRIVATE_NETWORK, "private network"
+    schema, kind = resource_schema(network.PrivateNetwork), "private network"
     references = (("vpcId", "vpc"),)
     replaced_by = frozenset({"ipv4Subnet", "ipv6Subnets", "projectId", "region", "vpcId"})
     constants = MappingProxyType({"isRegional": True})
@@ -90,12 +86,12 @@ def _subnet(network_id: str, cidr: str, network: Properties) -> Properties:
 class Address(ScalewayResource):
     """An IPAM reservation in a private network."""
 
-    schema, kind = resource.ADDRESS, "address"
+    schema, kind = resource_schema(ipam.Ip), "address"
     references = (("sources.*.privateNetworkId", "private network"),)
     replaced_by = frozenset({"address", "isIpv6", "projectId", "region"})
     computed = ("addressCidr",)
     optional_computed = ("sources.subnetId",)
-    spellings = MappingProxyType({"sources": with_bare_ids("privateNetworkId")})
+    spellings = MappingProxyType({"sources": resource.with_bare_ids("privateNetworkId")})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require an address, since the lab does not assign one."""
@@ -150,7 +146,7 @@ def attach(address: str, network: str, resource_id: str, inventory: Inventory) -
 class PublicGateway(ScalewayResource):
     """A public gateway."""
 
-    schema, kind = resource.GATEWAY, "public gateway"
+    schema, kind = resource_schema(network.PublicGateway), "public gateway"
     references = (("ipId", "public address"),)
     replaced_by = frozenset({"ipId", "projectId", "zone"})
     constants = MappingProxyType({"allowedIpRanges": ["0.0.0.0/0"], "bastionPort": 61000, "status": "running"})
@@ -170,7 +166,7 @@ class PublicGateway(ScalewayResource):
 class GatewayNetwork(ScalewayResource):
     """A gateway's attachment to a private network. Machines get a default route only if it pushes one."""
 
-    schema, kind = resource.GATEWAY_NETWORK, "gateway network"
+    schema, kind = resource_schema(network.GatewayNetwork), "gateway network"
     references = (
         ("gatewayId", "public gateway"),
         ("privateNetworkId", "private network"),
@@ -181,7 +177,7 @@ class GatewayNetwork(ScalewayResource):
     defaults = MappingProxyType({"enableMasquerade": True})
     optional_computed = ("privateIps",)
     not_imported = PRIVATE_IPS
-    spellings = MappingProxyType({"ipamConfigs": with_bare_ids("ipamIpId")})
+    spellings = MappingProxyType({"ipamConfigs": resource.with_bare_ids("ipamIpId")})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject the properties of legacy gateways."""
@@ -198,7 +194,7 @@ class GatewayNetwork(ScalewayResource):
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Return the gateway's addresses in the network."""
         reservations = (other for other in inventory[resource_id]["uses"] if inventory[other]["kind"] == Address.kind)
-        return {"macAddress": mac(resource_id).upper(), "privateIps": private_ips(reservations, inventory)}
+        return {"macAddress": resource.mac(resource_id).upper(), "privateIps": private_ips(reservations, inventory)}
 
 
 def has_default_route(network: str, inventory: Inventory) -> bool:
@@ -211,7 +207,7 @@ def has_default_route(network: str, inventory: Inventory) -> bool:
 class Port(Resource):
     """A PAT rule. Its port is open for as long as it exists."""
 
-    schema = resource.PORT
+    schema = resource_schema(network.PublicGatewayPatRule)
     replaced_by = frozenset({"zone"})
     uses_plugin_sdk = True
     defaults = MappingProxyType({"protocol": "both"})

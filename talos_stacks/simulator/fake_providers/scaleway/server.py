@@ -7,21 +7,17 @@ import string
 from types import MappingProxyType
 from typing import Any
 
-from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
+from pulumiverse_scaleway import block, instance
+
+from talos_stacks.simulator.fake_providers.cloud import Inventory, dependent_ids, dependents
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.image import check_bootable
 from talos_stacks.simulator.fake_providers.scaleway.network import attach, has_default_route, private_ips
-from talos_stacks.simulator.fake_providers.scaleway.resource import (
-    PRIVATE_IPS,
-    ScalewayResource,
-    derived_uuid,
-    is_visible,
-    mac,
-    uuid_of,
-)
+from talos_stacks.simulator.fake_providers.scaleway.resource import PRIVATE_IPS, ScalewayResource, derived_uuid, uuid_of
 from talos_stacks.simulator.fake_providers.scaleway.server_types import check_type
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties
 
 _CAPACITY = 20
@@ -37,7 +33,7 @@ _MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
 class PlacementGroup(ScalewayResource):
     """A placement group."""
 
-    schema, kind = resource.PLACEMENT_GROUP, "placement group"
+    schema, kind = resource_schema(instance.PlacementGroup), "placement group"
     replaced_by = frozenset({"projectId", "zone"})
     constants = MappingProxyType({"policyRespected": True})
     defaults = MappingProxyType({"policyMode": "optional", "policyType": "max_availability"})
@@ -66,11 +62,8 @@ def running(inventory: Inventory, group: str | None = None) -> int:
 class InstanceServer(ScalewayResource):
     """An Instance. It starts when it is created, but is unreachable until it has a private NIC."""
 
-    schema, kind = resource.SERVER, "server"
-    references = (
-        ("placementGroupId", "placement group"),
-        ("additionalVolumeIds.*", "volume"),
-    )
+    schema, kind = resource_schema(instance.Server), "server"
+    references = (("placementGroupId", "placement group"), ("additionalVolumeIds.*", "volume"))
     weak_references = frozenset({"placementGroupId"})
     replaced_by = frozenset({"privateNetworks", "projectId", "rootVolume", "zone"})
     defaults = MappingProxyType({"bootType": "local", "rootVolume.deleteOnTermination": True})
@@ -262,7 +255,7 @@ def _check_new(planned: Properties, inventory: Inventory) -> None:
     if planned.get("cloudInit"):
         raise ProviderError("cloudInit: the lab only simulates userData")
     server_type, image = check_type(planned["type"], _local_size(planned)), inventory.get(planned["image"])
-    if image is None or not is_visible(planned["image"], planned["zone"]):
+    if image is None or not resource.is_visible(planned["image"], planned["zone"]):
         raise ProviderError(f"image: image {planned['image']} could not be found")
     check_bootable(image)
     if _local_size(planned):  # The root volume and the image must be of one kind (helpers_instance_block.go).
@@ -276,12 +269,8 @@ def _check_new(planned: Properties, inventory: Inventory) -> None:
 class PrivateNic(ScalewayResource):
     """A private NIC. Once it is attached, Talos gets its address by DHCP and becomes reachable."""
 
-    schema, kind = resource.PRIVATE_NIC, "network card"
-    references = (
-        ("serverId", "server"),
-        ("privateNetworkId", "private network"),
-        ("ipamIpIds.*", "address"),
-    )
+    schema, kind = resource_schema(instance.PrivateNic), "network card"
+    references = (("serverId", "server"), ("privateNetworkId", "private network"), ("ipamIpIds.*", "address"))
     replaced_by = frozenset({"ipIds", "ipamIpIds", "privateNetworkId", "serverId", "zone"})
     computed = ("macAddress",)
     optional_computed = ("privateIps",)
@@ -305,7 +294,7 @@ class PrivateNic(ScalewayResource):
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Return the addresses."""
-        return {"macAddress": mac(resource_id), "privateIps": private_ips(planned["ipamIpIds"], inventory)}
+        return {"macAddress": resource.mac(resource_id), "privateIps": private_ips(planned["ipamIpIds"], inventory)}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Attach the NIC, and create or power on the simulated machine."""
@@ -360,7 +349,7 @@ def _hardware(resource_id: str, inventory: Inventory, address: str, nic: str) ->
         "zone": resource_id.rpartition("/")[0],
         "user_data": _user_data(server["state"]),
         "disks": describe_disks(resource_id, inventory),
-        "mac": mac(nic),
+        "mac": resource.mac(nic),
         "talos_version": server["facts"]["version"],
         "schematic": server["facts"]["schematic"],
     }
@@ -369,7 +358,7 @@ def _hardware(resource_id: str, inventory: Inventory, address: str, nic: str) ->
 class Volume(ScalewayResource):
     """A volume."""
 
-    schema, kind = resource.VOLUME, "volume"
+    schema, kind = resource_schema(block.Volume), "volume"
     replaced_by = frozenset({"instanceVolumeId", "projectId", "zone"})
 
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
@@ -385,11 +374,7 @@ class Volume(ScalewayResource):
         """Update the volume, and show its size to the Instance."""
         updated = await super().update(resource_id, state, planned, inputs)
         with self._cloud.transaction() as inventory:
-            users = [
-                key
-                for key, entry in inventory.items()
-                if entry["kind"] == InstanceServer.kind and resource_id in entry["uses"]
-            ]
+            users = dependent_ids(inventory, resource_id, InstanceServer.kind)
         for server_id in users:
             await self._cloud.update_disks(server_id, describe_disks)
         return updated

@@ -6,12 +6,14 @@ import re
 from types import MappingProxyType
 from typing import Any
 
+from pulumiverse_scaleway import databases, registry, secrets
+
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
-from talos_stacks.simulator.fake_providers.scaleway import resource
 from talos_stacks.simulator.fake_providers.scaleway.network import booked_addresses
 from talos_stacks.simulator.fake_providers.scaleway.resource import PRIVATE_IPS, ScalewayResource, derived_uuid
 from talos_stacks.simulator.fake_providers.schema import Failure
+from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties
 
 _CHARACTER_CLASSES = (r"\d", r"[a-z]", r"[A-Z]", r"[^a-zA-Z0-9]")
@@ -23,7 +25,7 @@ _ENDPOINT_OUTPUTS = ("enableIpam", "endpointId", "ip", "ipNet", "port", "zone")
 class Instance(ScalewayResource):
     """A PostgreSQL instance in a private network."""
 
-    schema, kind = resource.DATABASE_INSTANCE, "database instance"
+    schema, kind = resource_schema(databases.Instance), "database instance"
     references = (("privateNetwork.pnId", "private network"),)
     replaced_by = frozenset({"initSettings", "privateNetwork", "projectId", "region", "snapshotId", "userName"})
     constants = MappingProxyType(
@@ -145,14 +147,14 @@ class _Named(ScalewayResource):
 class Database(_Named):
     """A database in an instance."""
 
-    schema, kind = resource.DATABASE, "database"
+    schema, kind = resource_schema(databases.Database), "database"
     constants = MappingProxyType({"managed": True, "owner": "_rdb_superadmin", "size": "7736467"})
 
 
 class User(_Named):
     """A database user. The inventory has only a hash of the password."""
 
-    schema, kind = resource.DATABASE_USER, "database user"
+    schema, kind = resource_schema(databases.User), "database user"
     unreadable = frozenset({"password"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
@@ -170,7 +172,7 @@ class User(_Named):
 class Privilege(ScalewayResource):
     """A user's permission on a database. A user without one has no access."""
 
-    schema, kind = resource.PRIVILEGE, "privilege"
+    schema, kind = resource_schema(databases.Privilege), "privilege"
     references = (("instanceId", "database instance"),)
     replaced_by = frozenset({"instanceId", "region"})
     constants = MappingProxyType({"permissionStatus": "synced"})
@@ -194,7 +196,7 @@ class Privilege(ScalewayResource):
 class Secret(ScalewayResource):
     """A secret, which is empty until it has a version."""
 
-    schema, kind = resource.SECRET, "secret"
+    schema, kind = resource_schema(secrets.Secret), "secret"
     replaced_by = frozenset({"projectId", "region", "type"})
     constants = MappingProxyType({"status": "ready"})
     defaults = MappingProxyType({"path": "/", "type": "opaque"})
@@ -204,7 +206,7 @@ class Secret(ScalewayResource):
 class Version(ScalewayResource):
     """A version of a secret."""
 
-    schema, kind = resource.SECRET_VERSION, "secret version"
+    schema, kind = resource_schema(secrets.Version), "secret version"
     references = (("secretId", "secret"),)
     replaced_by = frozenset({"data", "dataWoVersion", "region", "secretId"})
     computed = ("revision",)
@@ -233,7 +235,7 @@ class Version(ScalewayResource):
 class Namespace(ScalewayResource):
     """A registry namespace. At Scaleway, its name is unique across all customers."""
 
-    schema, kind = resource.NAMESPACE, "registry namespace"
+    schema, kind = resource_schema(registry.Namespace), "registry namespace"
     replaced_by = frozenset({"name", "projectId", "region"})
     computed = ("endpoint",)
 

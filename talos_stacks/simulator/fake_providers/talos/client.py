@@ -1,8 +1,4 @@
-"""What the resources of the fake ``talos`` provider share: their schemas, their credentials and the calls to a node.
-
-The real provider first connects without a client certificate and lists the disks. Only if that
-fails does it connect with the certificate. It retries any error but InvalidArgument until the timeout.
-"""
+"""What the resources of the fake ``talos`` provider share: their schemas, their credentials and the calls to a node."""
 
 import asyncio
 import base64
@@ -44,12 +40,12 @@ SECRETS: NestedSecrets = frozenset(
 )
 
 VERSION = plugin_version(pulumiverse_talos)
-CONFIGURATION = resource_schema(pulumiverse_talos.Provider, pulumiverse_talos.ProviderArgs).inputs
-MACHINE_SECRETS = resource_schema(machine.Secrets, machine.SecretsArgs, SECRETS)
-CONFIGURATION_APPLY = resource_schema(machine.ConfigurationApply, machine.ConfigurationApplyArgs, SECRETS)
-BOOTSTRAP = resource_schema(machine.Bootstrap, machine.BootstrapArgs, SECRETS)
-KUBECONFIG = resource_schema(cluster.Kubeconfig, cluster.KubeconfigArgs, SECRETS)
-SCHEMATIC = resource_schema(imagefactory.Schematic, imagefactory.SchematicArgs, SECRETS)
+CONFIGURATION = resource_schema(pulumiverse_talos.Provider).inputs
+MACHINE_SECRETS = resource_schema(machine.Secrets, SECRETS)
+CONFIGURATION_APPLY = resource_schema(machine.ConfigurationApply, SECRETS)
+BOOTSTRAP = resource_schema(machine.Bootstrap, SECRETS)
+KUBECONFIG = resource_schema(cluster.Kubeconfig, SECRETS)
+SCHEMATIC = resource_schema(imagefactory.Schematic, SECRETS)
 
 T = TypeVar("T")
 Operation = Callable[[Client], Awaitable[T]]
@@ -118,7 +114,10 @@ def timeout_of(properties: Properties, operation: str) -> float:
 
 
 async def call_in_any_mode(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
-    """Call a node without credentials in maintenance mode, and with them otherwise. Raises TalosError."""
+    """Call a node without credentials in maintenance mode, and with them otherwise. Raises TalosError.
+
+    Like the real provider, this first lists the disks without a client certificate, to tell the two apart.
+    """
     async with _client(properties, None) as client:
         if await _is_in_maintenance(client):
             return await operation(client)
@@ -150,7 +149,10 @@ def _client(properties: Properties, credentials: Credentials | None, timeout: fl
 
 
 async def retry(attempt: Callable[[], Awaitable[T]], seconds: float, error_prefix: str) -> T:
-    """Retry until success or for ``seconds``. Raises ProviderError with the node's last error."""
+    """Retry until success or for ``seconds``. Raises ProviderError with the node's last error.
+
+    Like the real provider, this retries any error but InvalidArgument.
+    """
     last_error: TalosError | None = None
     wait = _FIRST_WAIT
     try:

@@ -16,8 +16,6 @@ from talos_stacks.machinery.patches import apply_patches
 from talos_stacks.simulator.fake_providers.resource import ProviderError, Resource, get, warn
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.talos import client
-from talos_stacks.simulator.fake_providers.talos import client as bundle
-from talos_stacks.simulator.fake_providers.talos import client as connect
 from talos_stacks.simulator.fake_providers.talos.client import check_clients
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value, has_unknown, normalized
 
@@ -127,8 +125,8 @@ async def _resolve_mode(state: Properties | None, planned: Properties, inputs: P
         return "auto"
     node = planned["node"]
     try:
-        applied = await connect.call_in_any_mode(
-            planned, client.credentials(inputs), lambda client: client.apply(merged, dry_run=True)
+        applied = await client.call_in_any_mode(
+            planned, client.credentials(inputs), lambda talos: talos.apply(merged, dry_run=True)
         )
     except (TalosError, ProviderError) as error:
         await warn(f"Cannot check reboot requirement: Node {node}: {error}. Using 'auto' mode (may reboot).")
@@ -146,11 +144,11 @@ async def _apply(planned: Properties, inputs: Properties, operation: str) -> Non
     credentials = client.credentials(inputs)
     merged = planned.get("machineConfiguration") or _merge_patches(inputs)
     mode = ApplyMode[planned["resolvedApplyMode"].upper()]
-    await connect.retry(
-        lambda: connect.call_in_any_mode(
-            planned, credentials, lambda client: client.apply(merged, mode=mode, timeout=connect.NO_DEADLINE)
+    await client.retry(
+        lambda: client.call_in_any_mode(
+            planned, credentials, lambda talos: talos.apply(merged, mode=mode, timeout=client.NO_DEADLINE)
         ),
-        connect.timeout_of(planned, operation),
+        client.timeout_of(planned, operation),
         "Error applying configuration",
     )
 
@@ -158,15 +156,15 @@ async def _apply(planned: Properties, inputs: Properties, operation: str) -> Non
 async def _reset(state: Properties) -> None:
     """Wipe STATE and EPHEMERAL, and wait until the machine is down or back in maintenance mode."""
     credentials = client.credentials(state)
-    seconds = connect.timeout_of(state, "delete")
+    seconds = client.timeout_of(state, "delete")
 
-    async def reset(client: Client) -> None:
+    async def reset(talos: Client) -> None:
         graceful, reboot = state["onDestroy"]["graceful"], state["onDestroy"]["reboot"]
-        await client.reset(graceful=graceful, reboot=reboot, labels=("STATE", "EPHEMERAL"))
+        await talos.reset(graceful=graceful, reboot=reboot, labels=("STATE", "EPHEMERAL"))
 
     try:
         async with asyncio.timeout(seconds):
-            await connect.call_in_any_mode(state, credentials, reset)
+            await client.call_in_any_mode(state, credentials, reset)
             while await _is_up(state, credentials):
                 await asyncio.sleep(0.5)
     except TalosError as error:
@@ -177,7 +175,7 @@ async def _reset(state: Properties) -> None:
 
 async def _is_up(state: Properties, credentials: Credentials) -> bool:
     try:
-        await connect.call_authenticated(state, credentials, Client.version)
+        await client.call_authenticated(state, credentials, Client.version)
     except TalosError:
         return False
     return True
@@ -218,10 +216,6 @@ class Bootstrap(Resource):
         names = ("clientConfiguration", "clientConfigurationWo", "endpoint", "node")
         return _BOOTSTRAP_ID, {**dict.fromkeys(names), "timeouts": {"create": None}}
 
-    async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Store the new values."""
-        return planned
-
 
 class Kubeconfig(Resource):
     """Its id is the cluster name. It is renewed once its certificate expires within ``certificateRenewalDuration``."""
@@ -257,18 +251,18 @@ def _expires_soon(state: Properties, planned: Properties) -> bool:
     nanoseconds = parse_go_duration(text)
     if nanoseconds is None:
         raise ProviderError(f"failed to parse certificate renewal duration in plan: {text}")
-    return bundle.expires_within(certificate, "kubernetes client certificate", timedelta(seconds=nanoseconds / 1e9))
+    return client.expires_within(certificate, "kubernetes client certificate", timedelta(seconds=nanoseconds / 1e9))
 
 
 async def _fetch(planned: Properties, operation: str) -> tuple[str, Properties]:
-    credentials = bundle.credentials(planned)
-    raw = await connect.retry(
-        lambda: connect.call_in_any_mode(planned, credentials, Client.kubeconfig),
-        connect.timeout_of(planned, operation),
+    credentials = client.credentials(planned)
+    raw = await client.retry(
+        lambda: client.call_in_any_mode(planned, credentials, Client.kubeconfig),
+        client.timeout_of(planned, operation),
         "failed to retrieve kubeconfig",
     )
-    name, client = _parse(raw)
-    return name, {"kubeconfigRaw": raw, "kubernetesClientConfiguration": client}
+    name, configuration = _parse(raw)
+    return name, {"kubeconfigRaw": raw, "kubernetesClientConfiguration": configuration}
 
 
 def _parse(raw: str) -> tuple[str, Properties]:
@@ -283,13 +277,13 @@ def _parse(raw: str) -> tuple[str, Properties]:
     user = _find_entry(document, "users", get(context, "user"), "user")
     if not cluster or not user:
         raise ProviderError("the kubeconfig names no cluster and user: the real plugin crashes on it")
-    client = {
+    configuration = {
         "host": cluster.get("server", ""),
         "caCertificate": cluster.get("certificate-authority-data", ""),
         "clientCertificate": user.get("client-certificate-data", ""),
         "clientKey": user.get("client-key-data", ""),
     }
-    return str(name), client
+    return str(name), configuration
 
 
 def _find_entry(document: Value, section: str, name: Value, key: str) -> Properties:

@@ -5,7 +5,6 @@ import json
 import re
 import urllib.error
 import urllib.request
-from dataclasses import dataclass
 from datetime import timedelta
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -25,7 +24,7 @@ _DEFAULT_VERSION = "v1.13"
 _RENEWAL_WINDOW = timedelta(days=30)  # a client certificate is renewed this long before it expires
 _COMPUTED = ("clientConfiguration", "machineSecrets")
 
-_DEFAULT = "https://factory.talos.dev"
+_DEFAULT_FACTORY = "https://factory.talos.dev"
 
 _TIMEOUT = 60.0  # seconds
 _KNOWN_KEYS: Properties = {
@@ -119,28 +118,19 @@ def _version_key(version: Value) -> tuple[int, ...]:
     return tuple(numbers + [0] * (3 - len(numbers)))
 
 
-@dataclass
-class ImageFactory:
-    """The Image Factory's URL, which is set when the provider is configured."""
-
-    url: str = _DEFAULT
-
-    def configure(self, url: str | None) -> None:
-        """Apply ``imageFactoryUrl``. Raises ProviderError unless it is an HTTP or HTTPS URL."""
-        parts = urlsplit(url or _DEFAULT)
-        if parts.scheme not in ("http", "https") or not parts.hostname:
-            raise ProviderError("failed to create Image Factory client: imageFactoryUrl must be an https address")
-        self.url = (url or _DEFAULT).rstrip("/")
-
-
 class Schematic(Resource):
     """A schematic, with the id that the factory assigns. Without ``schematic``, the image has no customization."""
 
     schema = client.SCHEMATIC
     schema_version = 0
+    _factory_url = _DEFAULT_FACTORY
 
-    def __init__(self, factory: ImageFactory) -> None:
-        self._factory = factory
+    def use_factory(self, url: str) -> None:
+        """Apply ``imageFactoryUrl``. Raises ProviderError unless it is an HTTP or HTTPS URL."""
+        parts = urlsplit(url)
+        if parts.scheme not in ("http", "https") or not parts.hostname:
+            raise ProviderError("failed to create Image Factory client: imageFactoryUrl must be an https address")
+        self._factory_url = url.rstrip("/")
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Return the inputs. Only the factory can compute the id."""
@@ -157,7 +147,7 @@ class Schematic(Resource):
 
     def _post(self, text: str) -> str:
         copy = dump([_with_known_keys(_parse(text), _KNOWN_KEYS)])
-        url = f"{self._factory.url}/schematics"
+        url = f"{self._factory_url}/schematics"
         request = urllib.request.Request(url, data=copy.encode(), method="POST")  # noqa: S310 - checked at Configure
         try:
             # The default SSL context honors SSL_CERT_FILE, like the real plugin.
@@ -201,11 +191,9 @@ class Talos(Provider):
     logs_errors = True
 
     def __init__(self) -> None:
-        self._factory = ImageFactory()
-        self.resources = by_token(
-            MachineSecrets(), ConfigurationApply(), Bootstrap(), Kubeconfig(), Schematic(self._factory)
-        )
+        self._schematic = Schematic()
+        self.resources = by_token(MachineSecrets(), ConfigurationApply(), Bootstrap(), Kubeconfig(), self._schematic)
 
     async def configure(self, config: Properties) -> None:
         """Apply the Image Factory's URL."""
-        self._factory.configure(config.get("imageFactoryUrl"))
+        self._schematic.use_factory(config.get("imageFactoryUrl") or _DEFAULT_FACTORY)
