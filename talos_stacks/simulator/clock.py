@@ -32,6 +32,11 @@ class Clock:
         """Sleep for simulated ``seconds``, but ``at_least`` this many real seconds."""
         await asyncio.sleep(self.real(seconds, at_least=at_least))
 
+    async def wait_until(self, condition: Callable[[], object]) -> None:
+        """Check a condition every simulated second, but at most ten times in a real one, until it holds."""
+        while not condition():
+            await self.sleep(1.0, at_least=0.1)
+
 
 @contextmanager
 def repeating(work: Callable[[], None], seconds: float) -> Iterator[None]:

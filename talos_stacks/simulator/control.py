@@ -48,14 +48,12 @@ def call(request: str, *, at: Path | str | None = None, **arguments: Any) -> Any
 
 def list_machines(*, at: Path | str | None = None) -> list[dict[str, Any]]:
     """Return the description of every machine, in order of creation."""
-    result: list[dict[str, Any]] = call("machines", at=at)
-    return result
+    return list(call("machines", at=at))
 
 
 def create_machine(hardware: Mapping[str, Any], *, at: Path | str | None = None) -> dict[str, Any]:
     """Create a machine and start booting it, unless it waits for its BMC. Return its description at once."""
-    result: dict[str, Any] = call("create", hardware=dict(hardware), at=at)
-    return result
+    return dict(call("create", hardware=dict(hardware), at=at))
 
 
 def delete_machine(name: str, *, at: Path | str | None = None) -> bool:
@@ -65,20 +63,17 @@ def delete_machine(name: str, *, at: Path | str | None = None) -> bool:
 
 def set_power(name: str, state: str, *, at: Path | str | None = None) -> dict[str, Any]:
     """Power a machine ``on`` or ``off``, or ``cycle`` it without a shutdown."""
-    result: dict[str, Any] = call("power", machine=name, state=state, at=at)
-    return result
+    return dict(call("power", machine=name, state=state, at=at))
 
 
 def start_bmcs(*, at: Path | str | None = None) -> dict[str, str]:
     """Start the Redfish emulator, unless it runs. Return its url, fingerprint, username and password."""
-    result: dict[str, str] = call("bmcs", at=at)
-    return result
+    return dict(call("bmcs", at=at))
 
 
 def join(name: str, *, at: Path | str | None = None) -> dict[str, Any]:
     """Reinstall a kubeadm machine and rejoin it with ``kubeadm join``."""
-    result: dict[str, Any] = call("join", machine=name, at=at)
-    return result
+    return dict(call("join", machine=name, at=at))
 
 
 def inject_fault(
@@ -99,8 +94,7 @@ def _faults(response: Mapping[str, Any]) -> tuple[str, ActiveFaults]:
 
 def status(*, at: Path | str | None = None) -> dict[str, Any]:
     """Return the machines, faults, invariant violations and the Image Factory's URL."""
-    result: dict[str, Any] = call("status", at=at)
-    return result
+    return dict(call("status", at=at))
 
 
 def shutdown(*, at: Path | str | None = None) -> None:

@@ -7,8 +7,8 @@ from talos_stacks.components.nodes.scaleway import MODULE
 
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.simulator.fake_providers.store import Store
-from talos_stacks.simulator.machine import Hardware
 from talos_stacks.simulator.machine.boot_session import load_user_data
+from talos_stacks.simulator.machine.hardware import Hardware
 from talos_stacks.simulator.machine.wiring import accepts
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment

@@ -6,7 +6,7 @@ from functools import partial
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.machinery import client_certificate
 from talos_stacks.simulator.image_factory.images import Registry
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.phases import Phase, follow, is_ready
 from tests.contract.recorder import record_again

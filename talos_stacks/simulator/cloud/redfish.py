@@ -26,7 +26,8 @@ from werkzeug.serving import make_server
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.image_factory.images import read_label
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import SimulatedMachine, Simulation
+from talos_stacks.simulator.machine.environment import Simulation
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.simulator.run import Run
 

@@ -16,11 +16,12 @@ from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.child import ChildProcess
+from talos_stacks.simulator.machine.environment import PoweredMachine
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.kubernetes.components import ControlPlaneProcesses
 from talos_stacks.simulator.machine.pki import CertificateAuthority, CertKeyPair, client_context
-from talos_stacks.simulator.machine.services.etcd_member import Host, MembershipRecorder, initial_cluster
+from talos_stacks.simulator.machine.services.etcd_member import MembershipRecorder, initial_cluster
 
 ETCD = "etcd"
 _LOCAL = "127.0.0.1"
@@ -115,10 +116,8 @@ class KubeadmControlPlane(ControlPlaneProcesses):
 class StackedEtcd:
     """Runs the etcd process and records its state in the journal. ``healthy`` means that the member has quorum."""
 
-    def __init__(
-        self, host: Host, members: dict[int, str], child: ChildProcess, pki: Path, address: str, *, founder: bool
-    ) -> None:
-        """Prepare the member. ``pki`` is kubeadm's PKI folder; ``members`` maps member IDs to machine names.
+    def __init__(self, host: PoweredMachine, child: ChildProcess, pki: Path, address: str, *, founder: bool) -> None:
+        """Prepare the member. ``pki`` is kubeadm's PKI folder.
 
         All initial members start together. Only the ``founder`` records the bootstrap, which a cluster has only one of.
         """
@@ -126,16 +125,11 @@ class StackedEtcd:
         pair = CertKeyPair((pki / f"{_CLIENT}.crt").read_bytes(), (pki / f"{_CLIENT}.key").read_bytes())
         authority = CertificateAuthority((pki / "etcd/ca.crt").read_bytes())
         self._http = Client(client_context(authority.crt, pair))
-        self._membership = MembershipRecorder(host, members, authority)
+        self._membership = MembershipRecorder(host, authority)
         self._local = self._others = EtcdClient([address], self._http)
         self._joining = False
         self._member_hosts: dict[int, str] = {}  # hosts by member ID
         self.healthy = False
-
-    @property
-    def cluster(self) -> str:
-        """The name of the etcd cluster in the journal."""
-        return self._membership.cluster
 
     @property
     def alive(self) -> bool:
@@ -191,9 +185,8 @@ class StackedEtcd:
                 self._membership.set_member_id(member)
                 self._membership.record_up()
                 if first:
-                    self._host.record(
-                        JournalEvent.ETCD_BOOTSTRAP if self._founder else JournalEvent.ETCD_VOTING, cluster=self.cluster
-                    )
+                    event = JournalEvent.ETCD_BOOTSTRAP if self._founder else JournalEvent.ETCD_VOTING
+                    self._host.record(event, cluster=self._membership.cluster)
                 self.healthy = await self._membership.check_health(self._local)
                 await self._detect_removed_members(self._local)
             await asyncio.sleep(1.0 if self.healthy else _POLL)

@@ -134,7 +134,6 @@ class KubeadmMachine(PoweredMachine):
         """Create the machine, powered off. The files of a control plane node must exist already."""
         super().__init__(name, site.simulation)
         self.node, self._site = node, site
-        self.member = 0
         self.root = site.root(node)
         self.etcd: StackedEtcd | None = None
         self.control_plane: KubeadmControlPlane | None = None
@@ -145,7 +144,7 @@ class KubeadmMachine(PoweredMachine):
             child = ChildProcess(site.etcd, self.root / "etcd.log")
             pki = self.root / "etc/kubernetes/pki"
             founder = node is site.description.control_planes[0]
-            self.etcd = StackedEtcd(self, site.simulation.members, child, pki, node.address, founder=founder)
+            self.etcd = StackedEtcd(self, child, pki, node.address, founder=founder)
         self.kubelet = PodlessKubelet(KubeadmHost(node, name, site, self.control_plane), site.simulation.clock)
         self.record(JournalEvent.REGISTERED, address=node.address, kubeadm=True)
 

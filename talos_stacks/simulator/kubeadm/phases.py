@@ -15,9 +15,9 @@ from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.kubeadm.control_plane import KubeadmControlPlane
 from talos_stacks.simulator.kubeadm.description import ClusterSpec, NodeSpec
+from talos_stacks.simulator.machine.kubernetes.manifests import group_binding
 
 _ADMINISTRATORS = "kubeadm:cluster-admins"
-_RBAC = "rbac.authorization.k8s.io"
 _PLUGIN = "network-plugin"
 _API_ADDRESS = "kubernetes-services-endpoint"
 """The optional ConfigMap from which the plugin, like Calico, takes the address of the API."""
@@ -32,28 +32,12 @@ _SUPER_ADMIN = "super-admin.conf"
 
 def objects() -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield API path and object of the role binding for ``admin.conf`` (from ``kubeadm init``) and of a CNI plugin."""
-    yield (
-        f"/apis/{_RBAC}/v1/clusterrolebindings",
-        {
-            "apiVersion": f"{_RBAC}/v1",
-            "kind": "ClusterRoleBinding",
-            "metadata": {"name": _ADMINISTRATORS},
-            "subjects": [{"kind": "Group", "name": _ADMINISTRATORS, "apiGroup": _RBAC}],
-            "roleRef": {"kind": "ClusterRole", "name": "cluster-admin", "apiGroup": _RBAC},
-        },
-    )
-    yield (
-        "/apis/apps/v1/namespaces/kube-system/daemonsets",
-        {
-            "apiVersion": "apps/v1",
-            "kind": "DaemonSet",
-            "metadata": {"name": _PLUGIN},
-            "spec": {
-                "selector": {"matchLabels": {"k8s-app": _PLUGIN}},
-                "template": {"metadata": {"labels": {"k8s-app": _PLUGIN}}, "spec": _cni_pod_spec()},
-            },
-        },
-    )
+    binding = group_binding(_ADMINISTRATORS, "cluster-admin", _ADMINISTRATORS)
+    yield "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", binding
+    labels = {"k8s-app": _PLUGIN}
+    spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": _cni_pod_spec()}}
+    plugin = {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": _PLUGIN}, "spec": spec}
+    yield "/apis/apps/v1/namespaces/kube-system/daemonsets", plugin
 
 
 def _cni_pod_spec() -> dict[str, Any]:

@@ -1,7 +1,6 @@
 """Run a command inside a lab, with the lab's own commands and fake provider plugins first on its PATH."""
 
 import os
-import shlex
 import shutil
 import subprocess
 import sys
@@ -51,7 +50,7 @@ def wrap_command(run: Run, command: Sequence[str]) -> list[str]:
     return [sys.executable, "-P", "-m", "talos_stacks.simulator.networking.namespace", target, *command]
 
 
-def execute(run: Run, command: list[str]) -> int:
+def execute(run: Run, command: Sequence[str]) -> int:
     """Run a command in the lab's namespace and environment, and return its exit code."""
     with terminal_clock.paused(), forwarding() as signals:
         process = _spawn(run, command)
@@ -59,7 +58,7 @@ def execute(run: Run, command: list[str]) -> int:
         return shell_code(process.wait())
 
 
-def _spawn(run: Run, command: list[str]) -> subprocess.Popen[bytes]:
+def _spawn(run: Run, command: Sequence[str]) -> subprocess.Popen[bytes]:
     try:
         return subprocess.Popen(wrap_command(run, command), env=run.environment())
     except OSError as error:
@@ -71,7 +70,7 @@ def _lab_prefix(stack: str, project: Path) -> str:
     words = ["talos-stacks", "lab", "run", "--stack", stack]
     if project.resolve() != find_project().resolve():
         words += ["--project", str(project.resolve())]
-    return shlex.join([*words, "--"])
+    return join([*words, "--"])
 
 
 @contextmanager

@@ -26,7 +26,7 @@ from talos_stacks.simulator.machine.hardware import (
 )
 from talos_stacks.simulator.machine.links import KernelNetwork, Reference, Selector
 from talos_stacks.simulator.machine.machine_state import MachineState
-from talos_stacks.simulator.machine.partitions import Volume, volumes
+from talos_stacks.simulator.machine.partitions import Volume
 from talos_stacks.simulator.machine.settings import Settings
 
 _Device = TypeVar("_Device", Disk, Port)
@@ -135,14 +135,14 @@ def _macs(pattern: str, current: str) -> Iterator[str]:
 def assume_hardware(machine: MachineState, settings: Settings) -> None:
     """Add or adapt the devices that ``Hardware.assumes`` allows, and write them to the journal."""
     before = hardware = machine.hardware
-    if INSTALL_DISK in hardware.assumes and not machine.role and not partitions.select(settings, hardware):
+    if INSTALL_DISK in hardware.assumes and not machine.role and not partitions.install_disk(settings, hardware):
         first, *others = hardware.disks
-        disk = fit_disk(partitions.expression(settings), first, is_system=True)
+        disk = fit_disk(partitions.install_selector(settings), first, is_system=True)
         if disk and (disk.name == first.name or not machine.disk.installed):
             hardware = replace(hardware, disks=(disk, *others))
-    selected = partitions.select(settings, hardware)
+    selected = partitions.install_disk(settings, hardware)
     if DATA_DISKS in hardware.assumes and (system := machine.partitions.system_disk or (selected and selected.name)):
-        wanted = [volume for volume in volumes(settings, machine.next_entry.version) if volume.needs_disk]
+        wanted = [volume for volume in partitions.volumes(settings, machine.next_entry.version) if volume.needs_disk]
         hardware = replace(hardware, disks=_disks(hardware, wanted, system))
     if PORTS in hardware.assumes:
         hardware = _with_ports(hardware, settings)

@@ -1,7 +1,4 @@
-"""The boot sequence of a configured machine, and the installer that writes Talos to its disk.
-
-Source: Talos v1.13.9, internal/app/machined/pkg/controllers/cri/image_gc.go.
-"""
+"""The boot sequence of a configured machine, and the installer that writes Talos to its disk."""
 
 from collections import Counter
 from collections.abc import Callable
@@ -16,11 +13,8 @@ from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.hardware import Disk
 from talos_stacks.simulator.machine.partitions import UNATTENDED
-from talos_stacks.simulator.machine.pulls import etcd_image
 from talos_stacks.simulator.machine.sequences import REBOOT
 from talos_stacks.simulator.machine.services import status
-from talos_stacks.simulator.machine.services.status import BOOTING
-from talos_stacks.simulator.machine.system_disk import image_version
 
 Log = Callable[[str], None]
 ENVIRONMENT, IO, INSTALL = 4, 6, 7
@@ -32,12 +26,12 @@ GRACE_SWEEPS = 4
 """Sweeps that an unused image survives. Pulling it again does not restart the count."""
 
 
-async def run(session: BootSession, image: str, log: Log, *, with_lifecycle_service: bool = False) -> int:
+async def install_upgrade(session: BootSession, image: str, log: Log, *, with_lifecycle_service: bool = False) -> int:
     """Install the version of ``image`` next to the running one, pass the output to ``log``, and return the exit code.
 
     The installer rejects an upgrade from an unsupported version. The machine keeps running whatever the exit code is.
     """
-    version = image_version(image, session.hardware.talos_version)
+    version = system_disk.image_version(image, session.hardware.talos_version)
     session.record(JournalEvent.INSTALLER_STARTED, version=version)
     arguments = system_disk.grub_arguments(
         session.settings, session.entry, with_lifecycle_service=with_lifecycle_service
@@ -78,12 +72,12 @@ def _exit_code(version: str, code: int) -> int:
 
 async def install(session: BootSession) -> None:
     """Install Talos and reboot. The install sequence also reboots after a failure, which drops the configuration."""
-    is_unattended = any(session.settings.kind(partitions.UNATTENDED))
-    await session.enter_stage(BOOTING if is_unattended else "installing")
+    is_unattended = any(session.settings.kind(UNATTENDED))
+    await session.enter_stage(status.BOOTING if is_unattended else "installing")
     session.record(JournalEvent.INSTALL, image=session.settings.installer)
     if is_unattended:
         await _install_unattended(session)
-    elif error := await _run_installer(session, partitions.select(session.settings, session.hardware)):
+    elif error := await _run_installer(session, partitions.install_disk(session.settings, session.hardware)):
         session.record(JournalEvent.INSTALL_FAILED, why=error)
     session.end(REBOOT)
 
@@ -93,7 +87,7 @@ async def _install_unattended(session: BootSession) -> None:
     recorded = ""
     while True:
         status = Status(phase=Status.PENDING, error="no disk matched the selector")
-        if disk := partitions.select(session.settings, session.hardware):
+        if disk := partitions.install_disk(session.settings, session.hardware):
             session.install_status = Status(phase=Status.INSTALLING)
             error = await _run_installer(session, disk)
             status = Status(phase=Status.FAILED if error else Status.WAITING_FOR_REBOOT, error=error)
@@ -132,7 +126,10 @@ async def _run_installer(session: BootSession, disk: Disk | None) -> str:
 
 
 class ImageCollector:
-    """Deletes images that have been unused for an hour of this boot, such as an installer that was pulled early."""
+    """Deletes images that have been unused for an hour of this boot, such as an installer that was pulled early.
+
+    Source: Talos v1.13.9, internal/app/machined/pkg/controllers/cri/image_gc.go.
+    """
 
     def __init__(self, session: BootContext) -> None:
         self._session = session
@@ -147,7 +144,7 @@ class ImageCollector:
     def sweep(self) -> None:
         """Count one more interval for each unused image, and delete those whose grace period is over."""
         machine = self._session.machine
-        used = (self._session.settings.image("kubelet"), etcd_image(self._session))
+        used = (self._session.settings.image("kubelet"), pulls.etcd_image(self._session))
         unused = [image for namespace, image in sorted(machine.images) if namespace == NS_SYSTEM and image not in used]
         self._sweeps = Counter({image: self._sweeps[image] + 1 for image in unused})
         for image in unused:
@@ -172,20 +169,20 @@ async def boot(session: BootSession) -> None:
     if disk.unproven and session.fault("rolls-back"):
         await session.clock.sleep(durations.RETRY)
         return await session.fail_sequence("a fault of the lab: this version does not boot")
-    await _wait_until(session, lambda: session.volumes.can_boot)
+    await session.clock.wait_until(lambda: session.volumes.can_boot)
     await _start_services(session)
-    await _wait_until(session, lambda: status.are_services_up(session))
+    await session.clock.wait_until(lambda: status.are_services_up(session))
     await session.enter_stage(status.RUNNING)
     session.sequences.booted()
     if disk.unproven:
         session.spawn(_confirm_boot(session))
-    session.start(drain.uncordon(session))
+    session.start_service(drain.uncordon(session))
     return None
 
 
 async def _install_staged(session: BootSession, image: str) -> None:
     await session.enter_stage("installing")
-    if code := await run(session, image, lambda _: None):
+    if code := await install_upgrade(session, image, lambda _: None):
         return await session.fail_sequence(f"the installer of the staged upgrade ended with exit code {code}")
     return session.end(REBOOT)
 
@@ -204,15 +201,9 @@ async def _start_services(session: BootSession) -> None:
 async def _confirm_boot(session: BootSession) -> None:
     """Mark the new version as good once the machine is ready. After that, only an explicit rollback reverts it."""
     disk = session.machine.disk
-    await _wait_until(
-        session,
+    await session.clock.wait_until(
         lambda: session.kubelet.joined and session.stage == status.RUNNING and not status.unmet_conditions(session),
     )
     if disk.unproven and disk.default == session.entry:
         disk.unproven = False
         session.record(JournalEvent.PROVEN, version=session.entry.version)
-
-
-async def _wait_until(session: BootSession, condition: Callable[[], bool]) -> None:
-    while not condition():
-        await session.clock.sleep(1.0, at_least=0.1)

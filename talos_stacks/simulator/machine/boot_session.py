@@ -1,17 +1,11 @@
-"""One boot of a machine: everything in its memory, from the first service to the reboot.
-
-Source: loadFromPlatform in controllers/config/acquire.go, and Configuration in platform/scaleway/scaleway.go and
-platform/nocloud/nocloud.go, in Talos v1.10.0 to v1.14.0-rc.1.
-
-Source: RollbackToConfigAfter in v1alpha1_runtime.go, which is the same from Talos 1.10 to 1.14. A second trial reverts
-to the first one's configuration. A reboot ends a trial, because the configuration is not on the disk.
-"""
+"""One boot of a machine: everything in its memory, from the first service to the reboot."""
 
 import asyncio
 import contextlib
 import time
 import uuid
 from collections.abc import Callable, Coroutine, Iterator, Mapping
+from operator import attrgetter
 from typing import Any, Self, Unpack
 
 from grpclib.const import Handler
@@ -51,12 +45,17 @@ from talos_stacks.simulator.machine.wiring import primary_address
 
 _SHORTEST_OUTAGE = 12.0  # real seconds, in which a client can notice that the machine is lost
 _POLL = 0.1  # real seconds
+_API_IDENTITY = attrgetter("os_ca", "accepted_cas", "cert_sans", "hostname")
 
 MachineStage = MachineStatusEvent.MachineStage
 
 
 def load_user_data(hardware: Hardware, version: str) -> Settings:
-    """Return the partial config, which may be empty. Raises ConfigRejectedError if Talos would retry forever."""
+    """Return the partial config, which may be empty. Raises ConfigRejectedError if Talos would retry forever.
+
+    Source: loadFromPlatform in controllers/config/acquire.go, and Configuration in platform/scaleway/scaleway.go and
+    platform/nocloud/nocloud.go, in Talos v1.10.0 to v1.14.0-rc.1.
+    """
     text = hardware.user_data
     if text is None or (hardware.platform == "scaleway" and not text):
         return Settings(())
@@ -71,7 +70,11 @@ def load_user_data(hardware: Hardware, version: str) -> Settings:
 
 
 class TryMode:
-    """The try mode timer of one boot session."""
+    """The try mode timer of one boot session.
+
+    Source: RollbackToConfigAfter in v1alpha1_runtime.go, which is the same from Talos 1.10 to 1.14. A second trial
+    reverts to the first one's configuration. A reboot ends a trial, because the configuration is not on the disk.
+    """
 
     def __init__(
         self, session: BootContext, configure: Callable[[str, Settings], None], is_lost: Callable[[], bool]
@@ -351,24 +354,20 @@ class BootSession:
         self.etcd = Etcd(self)
         programs = self.simulation.kubernetes
         self.kubeapi = ControlPlane(self, programs) if programs else KubeApi(self)
-        self.start(self.etcd.run(), self.kubeapi.run())
+        self.start_service(self.etcd.run())
+        self.start_service(self.kubeapi.run())
         self._service_accounts.reconcile()
         self._start_vip_elections()
 
     def start_kubelet(self) -> None:
         """Start the kubelet."""
         self.kubelet_service.start()
-        self.start(apply_node(self))
+        self.start_service(apply_node(self))
 
     def start_service(self, service: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         """Run a service until the machine stops its services."""
         self._services.append(task := self.spawn(service))
         return task
-
-    def start(self, *services: Coroutine[Any, Any, None]) -> None:
-        """Run several services until the machine stops its services."""
-        for service in services:
-            self.start_service(service)
 
     def _reconcile(self) -> None:
         self.volumes.reconcile()
@@ -384,7 +383,8 @@ class BootSession:
     def _start_vip_elections(self) -> None:
         assert self.kubeapi  # noqa: S101 - control planes only
         self.vips = [VipElection(self, ip, self.kubeapi) for ip in self.settings.vips]
-        self.start(*(vip.run() for vip in self.vips))
+        for vip in self.vips:
+            self.start_service(vip.run())
 
     async def _reconfigure(self, before: Settings) -> None:
         after = self.settings
@@ -399,12 +399,10 @@ class BootSession:
             for vip in self.vips:
                 await vip.resign()
             self._start_vip_elections()
-        if (before.os_ca, before.accepted_cas, before.cert_sans, before.hostname) != (
-            *(after.os_ca, after.accepted_cas, after.cert_sans, after.hostname),
-        ):
+        if _API_IDENTITY(before) != _API_IDENTITY(after):
             await self.api_port.reopen()
         if node_spec(before) != node_spec(after):
-            self.start(apply_node(self))
+            self.start_service(apply_node(self))
 
     def _check_kubelets_are_accepted(self) -> None:
         """The API server reloads its client CAs at once. Kubelets of control planes use their own API server."""

@@ -4,6 +4,7 @@ import asyncio
 import ssl
 import time
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from functools import lru_cache
 from http import HTTPStatus
 from typing import Any
@@ -17,8 +18,6 @@ from talos_stacks.simulator.machine.pki import CertificateAuthority, client_cont
 
 _CORDONED_ANNOTATION = "talos.dev/cordoned"
 _MIRROR = "kubernetes.io/config.mirror"
-_MERGE = {"content-type": "application/merge-patch+json"}
-_JSON = {"content-type": "application/json"}
 _CORDON_TIMEOUT, _DRAIN_TIMEOUT, _RETRY_INTERVAL = 60.0, 300.0, 5.0  # simulated seconds
 _POLL = 0.2  # minimum real seconds between two requests
 _GRACE = 60  # seconds of termination grace period for a pod
@@ -59,7 +58,7 @@ async def _evict(session: BootContext, metadata: Mapping[str, Any]) -> bool:
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": target, "deleteOptions": options}
     path = f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}"
     for _ in range(int(_DRAIN_TIMEOUT / _RETRY_INTERVAL)):
-        response = await _request(session, f"{path}/eviction", "POST", eviction, _JSON)
+        response = await _request(session, f"{path}/eviction", "POST", eviction)
         if response is None:
             return False
         if response.status < HTTPStatus.BAD_REQUEST:
@@ -121,20 +120,14 @@ async def _set_cordoned(session: BootContext, *, cordoned: bool) -> bool:
 
 async def patch_node(session: BootContext, patch: Mapping[str, Any]) -> bool:
     """Send a merge patch for the machine's Node, and return whether it was accepted."""
-    response = await _request(session, f"/api/v1/nodes/{session.hostname}", "PATCH", patch, _MERGE)
+    response = await _request(session, f"/api/v1/nodes/{session.hostname}", "PATCH", patch)
     return response is not None and response.status == 200
 
 
-async def _request(
-    session: BootContext, path: str, method: str = "GET", body: object = None, headers: Mapping[str, str] | None = None
-) -> Response | None:
+async def _request(session: BootContext, path: str, method: str = "GET", body: object = None) -> Response | None:
     for address, context in _servers(session):
-        try:
-            return await send_request(
-                address, KUBERNETES_API_PORT, context, path, method=method, body=body, headers=headers
-            )
-        except (OSError, TimeoutError):
-            continue
+        with suppress(OSError):
+            return await send_request(address, KUBERNETES_API_PORT, context, path, method=method, body=body)
     return None
 
 

@@ -175,6 +175,7 @@ class PoweredMachine:
     def __init__(self, name: str, simulation: Simulation) -> None:
         self.name, self.simulation = name, simulation
         self.stage = "off"
+        self.member = 0  # the etcd member ID, which belongs to the etcd data
         self._task: asyncio.Task[None] | None = None
 
     def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:

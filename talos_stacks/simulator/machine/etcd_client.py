@@ -17,11 +17,7 @@ _REQUIRE_LEADER = {"grpc-metadata-hasleader": "true"}  # what WithRequireLeader 
 
 
 class EtcdError(Exception):
-    """etcd rejected a call, or no endpoint responded. ``code`` is the gRPC code: 14 if none responded."""
-
-    def __init__(self, message: str, code: int = 14) -> None:
-        super().__init__(message)
-        self.code = code
+    """etcd rejected a call, or no endpoint responded."""
 
 
 class EtcdUnreachableError(EtcdError):
@@ -53,7 +49,8 @@ class EtcdClient:
 
     async def call(self, path: str, body: Mapping[str, Any] | None = None, timeout: float = _TIMEOUT) -> dict[str, Any]:
         """Make a unary call and return the response."""
-        return _json(await self._post(path, body or {}, timeout))
+        value = (await self._post(path, body or {}, timeout)).json()
+        return value if isinstance(value, dict) else {}
 
     async def members(self, *, local: bool = False) -> tuple[Member, ...]:
         """List the members. The read is linearizable unless ``local`` is set."""
@@ -118,15 +115,13 @@ class EtcdClient:
 
     async def get(self, key: str) -> bytes | None:
         """Return the value of a key, or None."""
-        pairs = (await self.call("/v3/kv/range", {"key": to_base64(key)})).get("kvs", ())
+        pairs = await self._read(key)
         return base64.b64decode(pairs[0].get("value", "")) if pairs else None
 
     async def range(self, prefix: str) -> dict[str, bytes]:
         """Return the keys that start with ``prefix``, and their values."""
         end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
-        pairs = (await self.call("/v3/kv/range", {"key": to_base64(prefix), "range_end": to_base64(end)})).get(
-            "kvs", ()
-        )
+        pairs = await self._read(prefix, range_end=to_base64(end))
         return {base64.b64decode(kv["key"]).decode(): base64.b64decode(kv.get("value", "")) for kv in pairs}
 
     async def put(self, key: str, value: bytes, lease: str = "0") -> None:
@@ -141,7 +136,7 @@ class EtcdClient:
         If another client writes in between, ``change`` is called again with the new value.
         """
         while True:
-            (stored,) = (await self.call("/v3/kv/range", {"key": to_base64(key)})).get("kvs") or [{}]
+            (stored,) = await self._read(key) or [{}]
             value = change(base64.b64decode(stored.get("value", "")) if stored else None)
             if value is None:
                 return
@@ -170,6 +165,9 @@ class EtcdClient:
         pairs = response["responses"][0]["response_range"].get("kvs", ())
         return base64.b64decode(pairs[0].get("value", "")).decode() if pairs else ""
 
+    async def _read(self, key: str, **options: str) -> list[dict[str, Any]]:
+        return list((await self.call("/v3/kv/range", {"key": to_base64(key), **options})).get("kvs", ()))
+
     async def _post(self, path: str, body: Mapping[str, Any], timeout: float) -> Response:
         unreachable = EtcdUnreachableError("no etcd endpoint is known")
         rejection = None
@@ -193,17 +191,12 @@ def to_base64(value: str) -> str:
     return base64.b64encode(value.encode()).decode()
 
 
-def _json(response: Response) -> dict[str, Any]:
-    value = response.json()
-    return value if isinstance(value, dict) else {}
-
-
 def _error_from(response: Response) -> EtcdError:
     try:
         body = response.json()
-        return EtcdError(str(body.get("message") or body.get("error")), int(body.get("code", 2)))
+        return EtcdError(str(body.get("message") or body.get("error")))
     except (ValueError, AttributeError):
-        return EtcdError(f"etcd answered with HTTP status {response.status}", 2)
+        return EtcdError(f"etcd answered with HTTP status {response.status}")
 
 
 def _member(raw: Mapping[str, Any]) -> Member:

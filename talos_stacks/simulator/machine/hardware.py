@@ -170,14 +170,9 @@ class Hardware:
     @classmethod
     def read(cls, raw: Mapping[str, Any]) -> "Hardware":
         """Parse plain data, rejecting unknown and missing keys. ``boot_media`` defaults by platform."""
-        valid_keys = {item.name for item in fields(cls)}
-        if unknown := sorted(set(raw) - valid_keys):
-            raise HardwareError(
-                f"hardware: unknown key {', '.join(unknown)}; valid keys: {', '.join(sorted(valid_keys))}"
-            )
+        values = {**_checked_attributes(raw, Hardware)}
         if missing := [key for key in ("uuid", "name", "address") if not raw.get(key)]:
             raise HardwareError(f"hardware: missing required key {', '.join(missing)}")
-        values = {**raw}
         if values.get("platform", "metal") not in PLATFORMS:
             raise HardwareError(
                 f"platform {values['platform']!r} is not simulated; valid platforms: {', '.join(PLATFORMS)}"
@@ -193,7 +188,7 @@ class Hardware:
         values.setdefault("boot_media", values.get("platform", "metal") == "metal")
         hardware = cls(**values, ports=())
         for port in ports or [{}]:
-            added = port if isinstance(port, Port) else replace(hardware.next_port, **_attributes(port, Port))
+            added = port if isinstance(port, Port) else replace(hardware.next_port, **_checked_attributes(port, Port))
             hardware = replace(hardware, ports=(*hardware.ports, added))
         return hardware
 
@@ -220,21 +215,16 @@ class Hardware:
     @property
     def default_hostname(self) -> str:
         """The hostname if none is configured: from the platform, else the one that Talos generates."""
-        return self.name if self.preinstalled else self.stable_name
-
-    @property
-    def stable_name(self) -> str:
-        """The hostname that Talos generates if none is configured."""
         digest = hashlib.sha256(self.uuid.encode()).hexdigest()
-        return f"talos-{digest[:3]}-{digest[3:6]}"
+        return self.name if self.preinstalled else f"talos-{digest[:3]}-{digest[3:6]}"
 
 
 def read_disk(raw: object) -> Disk:
     """Parse plain data, rejecting unknown keys."""
-    return raw if isinstance(raw, Disk) else Disk(**_attributes(raw, Disk))
+    return raw if isinstance(raw, Disk) else Disk(**_checked_attributes(raw, Disk))
 
 
-def _attributes(raw: object, device: type[Disk | Port]) -> Mapping[str, Any]:
+def _checked_attributes(raw: object, device: type[Disk | Port | Hardware]) -> Mapping[str, Any]:
     if device is Port and isinstance(raw, str):
         return {"bus_path": raw}
     name = device.__name__.lower()

@@ -72,11 +72,8 @@ class Request:
 
 async def send_request(host: str, port: int, context: ssl.SSLContext, path: str, **options: Any) -> Response:
     """Send one request on a new connection. ``options`` are the keyword arguments of ``Client.request``."""
-    client = Client(context)
-    try:
+    with contextlib.closing(Client(context)) as client:
         return await client.request(host, port, path, **options)
-    finally:
-        client.close()
 
 
 class Client:
@@ -103,12 +100,15 @@ class Client:
     ) -> Response:
         """Send one request, within ``timeout`` real seconds. Raises OSError or TimeoutError.
 
-        The server's certificate must be valid for ``server_name``, which defaults to ``host``.
+        The server's certificate must be valid for ``server_name``, which defaults to ``host``. Unless
+        ``headers`` has a content type, the body of a PATCH is a merge patch, and any other is plain JSON.
         """
         data = b"" if body is None else json.dumps(body).encode()
         server_address = format_host_port(host, port)
-        fields = {"host": server_address, "content-length": str(len(data)), **(headers or {})}
-        request = h11.Request(method=method, target=path, headers=list(fields.items()))
+        fields = {"host": server_address, "content-length": str(len(data))}
+        if body is not None:
+            fields["content-type"] = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        request = h11.Request(method=method, target=path, headers=[*{**fields, **(headers or {})}.items()])
         idle = self._idle.setdefault((host, port, server_name or host), [])
         async with asyncio.timeout(timeout):
             while idle and not idle[-1].is_open:
@@ -283,6 +283,6 @@ def _subject(certificate: Mapping[str, Any] | None) -> dict[str, list[str]]:
 
 
 def failure(code: int, message: str, **fields: object) -> Response:
-    """Return a response with a Status."""
+    """Return a response with a Status of Kubernetes."""
     body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "code": code}
     return Response.of({**body, "reason": _REASONS.get(code, "InternalError"), **fields}, code)

@@ -5,9 +5,9 @@ Source: Talos v1.13.9, controllers/network/link_config.go and device_config.go.
 
 import hashlib
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Interface, IPv6Interface, ip_interface
+from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface, ip_network
 
 from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec
 from talos_stacks.machinery.checks.problems import is_address, is_prefix
@@ -100,6 +100,19 @@ def loopback_addresses(documents: Sequence[Document]) -> tuple[str, ...]:
     """Return the static addresses of the loopback link, without prefix lengths."""
     links = (link for link in declared(documents) if link.name == _LOOPBACK)
     return tuple(bare_address(address) for link in links for address in link.addresses)
+
+
+def select_addresses(candidates: Collection[str], subnets: Iterable[str]) -> list[str]:
+    """Return the addresses in some subnets, in their order. An exclusion (``!``) applies only to those before it."""
+    selected: list[str] = []
+    for subnet in subnets:
+        network = ip_network(subnet.removeprefix("!"), strict=False)
+        matching = [address for address in candidates if ip_address(address) in network]
+        if subnet.startswith("!"):
+            selected = [address for address in selected if address not in matching]
+        else:
+            selected += [address for address in matching if address not in selected]
+    return selected
 
 
 def vips(documents: Sequence[Document]) -> tuple[str, ...]:

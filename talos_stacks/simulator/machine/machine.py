@@ -22,31 +22,6 @@ from talos_stacks.simulator.machine.system_disk import BootEntry
 from talos_stacks.simulator.networking.namespace import without_route
 
 
-def describe(machine: MachineState, session: BootSession | None) -> dict[str, Any]:
-    """Return the status as plain data without secrets. ``session`` is None while Talos is not running."""
-    entry = session.entry if session else machine.next_entry
-    settings = session.settings if session else Settings(())
-    etcd = session.etcd if session else None
-    return {
-        "uuid": machine.hardware.uuid,
-        "name": machine.name,
-        "address": session.address if session else machine.hardware.address,
-        "mac": machine.hardware.mac,
-        "platform": machine.hardware.platform,
-        "stage": session.stage if session else machine.stage,
-        "role": settings.role if settings.complete else "",
-        "hostname": session.hostname if session else "",
-        "cluster": settings.cluster_name if settings.complete else "",
-        "installed": machine.disk.installed,
-        "talos": entry.version,
-        "schematic": entry.schematic,
-        "etcd": {"state": etcd.state, "healthy": etcd.healthy, "member": f"{machine.member:016x}"} if etcd else None,
-        "joined": bool(session and session.kubelet.joined),
-        "vips": [vip.ip for vip in session.vips if vip.held] if session else [],
-        "faults": machine.simulation.faults.active(machine.name),
-    }
-
-
 class SimulatedMachine(MachineState):
     """A Talos machine. While it is powered on, it runs one boot session after another."""
 
@@ -129,7 +104,27 @@ class SimulatedMachine(MachineState):
 
     def describe(self) -> dict[str, Any]:
         """Return the machine's status as plain data without secrets."""
-        return describe(self, self.session)
+        session = self.session
+        settings = session.settings if session else Settings(())
+        etcd = session.etcd if session else None
+        return {
+            "uuid": self.hardware.uuid,
+            "name": self.name,
+            "address": session.address if session else self.hardware.address,
+            "mac": self.hardware.mac,
+            "platform": self.hardware.platform,
+            "stage": session.stage if session else self.stage,
+            "role": settings.role if settings.complete else "",
+            "hostname": session.hostname if session else "",
+            "cluster": settings.cluster_name if settings.complete else "",
+            "installed": self.disk.installed,
+            "talos": self.entry.version,
+            "schematic": self.entry.schematic,
+            "etcd": {"state": etcd.state, "healthy": etcd.healthy, "member": f"{self.member:016x}"} if etcd else None,
+            "joined": bool(session and session.kubelet.joined),
+            "vips": [vip.ip for vip in session.vips if vip.held] if session else [],
+            "faults": self.simulation.faults.active(self.name),
+        }
 
     @property
     def entry(self) -> BootEntry:

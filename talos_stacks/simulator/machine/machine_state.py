@@ -28,7 +28,6 @@ class MachineState(PoweredMachine):
             self.partitions.make_system_disk(hardware.disks[0].name, is_image=True)
             self.disk.write("", hardware.talos_version, hardware.schematic, self._image_cmdline(hardware.schematic))
         self.cluster = self.role = ""  # from the last configuration, as discovery would remember them
-        self.member = 0  # the etcd member ID, which belongs to the etcd data
         self.restored = False  # etcd has just been restored from a snapshot
         self.images: set[tuple[int, str]] = set()  # pulled images, as containerd namespace and name
         self.wiring: Wiring | None = None  # of the last permanent configuration with which the machine was reachable

@@ -224,13 +224,13 @@ def _key_types(encryption: object) -> tuple[str, ...]:
     return tuple(name for name in _KEY_TYPES if any(section(key).get(name) is not None for key in keys))
 
 
-def select(settings: Settings, hardware: Hardware) -> Disk | None:
+def install_disk(settings: Settings, hardware: Hardware) -> Disk | None:
     """Return the first disk that matches, as Talos does."""
-    selector = expression(settings)
+    selector = install_selector(settings)
     return next((disk for disk in hardware.block_devices if disk.matches(selector)), None)
 
 
-def expression(settings: Settings) -> str:
+def install_selector(settings: Settings) -> str:
     """Return the install disk of either configuration format as a CEL selector."""
     for document in settings.kind(UNATTENDED):
         return str(section(section(document.get("provisioning")).get("diskSelector")).get("match"))

@@ -1,7 +1,5 @@
 """Replicated storage on the nodes: which replicas are healthy, and the invariant that one always is.
 
-Source: longhorn-manager v1.12.1, controller/node_controller.go and webhook/resources/node/validator.go.
-
 Each volume has three replicas, or one per failure domain if there are fewer domains. Every placement is assumed to
 occur, so the lowest redundancy falls by one for each domain that has a node down or rebuilding.
 """
@@ -47,7 +45,10 @@ def _default_spec() -> dict[str, Any]:
 
 @dataclass
 class LonghornDisk:
-    """``spec`` is None while the disk is removed from its Node."""
+    """The disk of a Longhorn Node. ``spec`` is None while the disk is removed from it.
+
+    Source: longhorn-manager v1.12.1, controller/node_controller.go and webhook/resources/node/validator.go.
+    """
 
     spec: dict[str, Any] | None = field(default_factory=_default_spec)
     erased_at: float | None = None

@@ -59,7 +59,7 @@ class SystemDisk:
         """Whether Talos is installed."""
         return self.default is not None
 
-    def write(self, image: str, version: str, schematic: str, cmdline: tuple[str, ...] = ()) -> BootEntry:
+    def write(self, image: str, version: str, schematic: str, cmdline: tuple[str, ...] = ()) -> None:
         """Add an entry and make it the default. The previous default becomes the fallback; any other is deleted."""
         labels_in_use = {entry.label for entry in (self.default, self.fallback) if entry}
         label = f"Talos-{version}"
@@ -67,10 +67,8 @@ class SystemDisk:
         while label in labels_in_use:
             number += 1
             label = f"Talos-{version}~{number}"
-        entry = BootEntry(image, version, schematic, label, cmdline)
-        self.fallback, self.default = self.default, entry
+        self.fallback, self.default = self.default, BootEntry(image, version, schematic, label, cmdline)
         self.unproven = self.fallback is not None
-        return entry
 
     def roll_back(self) -> BootEntry | None:
         """Make the fallback the default and return it. Return None if there is no fallback.

@@ -1,6 +1,5 @@
 """Decide whether the operator and other machines reach a machine, given its network configuration and firewall.
 
-Source: buildIngressChain in Talos v1.13.9, internal/app/machined/pkg/controllers/network/nftables_chain_config.go.
 
 Nothing describes a site's switches and routers, or where its operator is. The lab therefore learns them from the last
 configuration that worked: its VLAN carries the machine's subnet, its gateways route, and its firewall admits the
@@ -33,7 +32,10 @@ def can_connect(source: NodeView, target: NodeView, port: int) -> bool:
 
 
 def accepts(settings: Settings, address: str, port: int) -> bool:
-    """Return whether a configuration's firewall accepts a connection from an address."""
+    """Return whether a configuration's firewall accepts a connection from an address.
+
+    Source: buildIngressChain in Talos v1.13.9, internal/app/machined/pkg/controllers/network/nftables_chain_config.go.
+    """
     matches = (
         _lists(rule, "subnet", address) and not _lists(rule, "except", address) for rule in _rules(settings, port)
     )

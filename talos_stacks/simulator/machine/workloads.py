@@ -1,18 +1,4 @@
-"""The workloads of the mini API server: the operators of the health check presets, and their budgets.
-
-Source: a recording of kube-proxy on Kubernetes 1.34. The pod on a dead Node never terminates, and counts against
-``maxUnavailable`` until that Node is deleted.
-
-Source: Kubernetes, pkg/registry/core/pod/storage/eviction.go.
-
-Source: Rook v1.20.6, pkg/operator/ceph/disruption/clusterdisruption/osd.go.
-
-Source: longhorn-manager v1.12.1, syncInstanceManagerPDB in controller/instance_manager_controller.go and
-ListVolumePDBProtectedHealthyReplicasRO in datastore/longhorn.go.
-
-Source: CloudNativePG v1.30.0, pkg/specs/poddisruptionbudget.go, and setPrimaryOnSchedulableNode in
-internal/controller/replicas.go.
-"""
+"""The workloads of the mini API server: the operators of the health check presets, and their budgets."""
 
 import math
 import uuid
@@ -41,7 +27,11 @@ _CLUSTER = "postgres"
 
 
 class DaemonSetRollout:
-    """The pods of one DaemonSet. They change only when its status is read."""
+    """The pods of one DaemonSet. They change only when its status is read.
+
+    Source: a recording of kube-proxy on Kubernetes 1.34. The pod on a dead Node never terminates, and counts against
+    ``maxUnavailable`` until that Node is deleted.
+    """
 
     def __init__(self) -> None:
         self._templates: dict[str, object] = {}  # by Node
@@ -165,7 +155,7 @@ def budget_status(budget: Object, pods: Iterable[Object]) -> Object:
 
 
 def rejection_cause(pod: Object, budgets: Iterable[Object], pods: Sequence[Object]) -> str:
-    """Return why a budget rejects the eviction of a pod, or an empty string."""
+    """Return why a budget rejects an eviction, or "" (pkg/registry/core/pod/storage/eviction.go in Kubernetes)."""
     budget = next((budget for budget in budgets if _selects(budget, pod)), None)
     if budget is None or pod["status"]["phase"] == "Pending" or "deletionTimestamp" in pod["metadata"]:
         return ""
@@ -190,7 +180,10 @@ def _is_ready(pod: Object) -> bool:
 
 
 class Rook(Operator):
-    """The failure domain of its pools is the zone if there are several, and otherwise the host."""
+    """The failure domain of its pools is the zone if there are several, and otherwise the host.
+
+    Source: Rook v1.20.6, pkg/operator/ceph/disruption/clusterdisruption/osd.go.
+    """
 
     system = namespace = "rook-ceph"
 
@@ -237,7 +230,11 @@ class Rook(Operator):
 
 
 class Longhorn(Operator):
-    """Every node has one disk and one instance manager."""
+    """Every node has one disk and one instance manager.
+
+    Source: longhorn-manager v1.12.1, syncInstanceManagerPDB in controller/instance_manager_controller.go and
+    ListVolumePDBProtectedHealthyReplicasRO in datastore/longhorn.go.
+    """
 
     system, namespace = "longhorn", "longhorn-system"
 
@@ -345,7 +342,11 @@ _OWNER = controller(POSTGRES_API, "Cluster", _CLUSTER)
 
 
 class CloudNativePG(Operator):
-    """One Cluster, with an instance on every node."""
+    """One Cluster, with an instance on every node.
+
+    Source: CloudNativePG v1.30.0, pkg/specs/poddisruptionbudget.go, and setPrimaryOnSchedulableNode in
+    internal/controller/replicas.go.
+    """
 
     system, namespace = "cloudnative-pg", "database"
 

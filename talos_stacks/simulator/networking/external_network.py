@@ -28,7 +28,7 @@ def create_namespace(addresses: Collection[str] = ()) -> int:
     """
     with _restore_network():
         call_libc("unshare", CLONE_NEWNET)
-        namespace.up()
+        namespace.bring_up_loopback()
         for address in addresses:
             namespace.make_address_local(address)
         if not addresses:

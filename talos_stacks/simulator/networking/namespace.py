@@ -55,7 +55,7 @@ def create_listener(address: str, port: int) -> socket.socket:
     return socket.create_server((address, port), family=socket.AF_INET6 if ":" in address else socket.AF_INET)
 
 
-def up() -> None:
+def bring_up_loopback() -> None:
     """Bring ``lo`` up."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         result = fcntl.ioctl(control, SIOCGIFFLAGS, struct.pack("16sh14x", b"lo", 0))
@@ -149,7 +149,7 @@ def isolate(files: Mapping[Path, Path]) -> None:
         for target, source in files.items():
             if target.exists():
                 call_libc("mount", os.fsencode(source), os.fsencode(target.resolve()), None, MS_BIND, None)
-        up()
+        bring_up_loopback()
         make_all_addresses_local()
     except OSError as error:
         raise NamespaceError(str(error)) from error

@@ -16,7 +16,7 @@ from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.inspection.fit import check_fit
 from talos_stacks.simulator import stackfile
 from talos_stacks.simulator.lab.server import read_hardware
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.topology import load
 from tests.cli.discover.support import CONTROL_PLANE, HEAD, Keyboard, cluster_in, head, write_project
 from tests.cli.states import deployed_state

@@ -11,7 +11,6 @@ import httpx
 
 from talos_stacks.core import tokens
 from talos_stacks.simulator.cloud.openstack.api import Api, build_services
-from talos_stacks.simulator.cloud.openstack.compute import ServerMachine
 from talos_stacks.simulator.fake_providers.cloud import Inventory
 from talos_stacks.simulator.machine.http import Request, Response
 
@@ -49,7 +48,7 @@ def server_resources(server: str, port: str, address: str, *, made_with: str = "
 
 @contextlib.asynccontextmanager
 async def cloud(
-    servers: Mapping[str, ServerMachine],
+    servers: Mapping[str, Any],
     stop: Stop,
     things: Inventory | None = None,
     fault: Callable[[Request], int | None] = lambda _: None,

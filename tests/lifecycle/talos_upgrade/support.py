@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, cancel_when
 from tests.simulator.machine.patches import SCHEMATIC, installer

@@ -10,8 +10,8 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, wait
 from talos_stacks.lifecycle.node import reboot
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
-from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.boot import GRACE_SWEEPS, ImageCollector
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.lifecycle.kubernetes_upgrade.support import KubernetesUpgrade
 from tests.lifecycle.talos_upgrade.failures import assert_succeeds, blocked_drain
 from tests.lifecycle.talos_upgrade.pulls import HINT, TIMEOUT, retry_pulls_silently, with_and_without_retries

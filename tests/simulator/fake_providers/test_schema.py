@@ -6,11 +6,11 @@ from typing import Any
 import pytest
 
 from talos_stacks.simulator.fake_providers.cloud import CloudResource
-from talos_stacks.simulator.fake_providers.openstack import resource as openstack
-from talos_stacks.simulator.fake_providers.openstack.provider import KINDS
+from talos_stacks.simulator.fake_providers.openstack.port import PortSecGroupAssociate
+from talos_stacks.simulator.fake_providers.openstack.provider import KINDS, Openstack
 from talos_stacks.simulator.fake_providers.proxmoxve import provider as proxmoxve
-from talos_stacks.simulator.fake_providers.scaleway import resource as scaleway
 from talos_stacks.simulator.fake_providers.scaleway.provider import KINDS as SCALEWAY
+from talos_stacks.simulator.fake_providers.scaleway.provider import Scaleway
 from talos_stacks.simulator.fake_providers.schema import (
     Failure,
     ListOf,
@@ -101,7 +101,7 @@ def test_proxmoxve_configuration_matches_the_real_schema() -> None:
     assert compare(flatten(dict(proxmoxve.CONFIGURATION)), real) == {}
 
 
-RECORDED = [kind for kind in KINDS if kind.schema is not openstack.PORT_GROUPS]
+RECORDED = [kind for kind in KINDS if kind is not PortSecGroupAssociate]
 
 
 @pytest.mark.parametrize("kind", RECORDED, ids=lambda kind: kind.__name__)
@@ -136,7 +136,7 @@ def test_scaleway_resource_matches_the_real_schema_and_replacements(
 def test_scaleway_configuration_matches_the_real_schema() -> None:
     schema = json.loads(shared("providers/scaleway.json").read_text())
     real = recorded(schema, schema["provider"]["inputProperties"], [])
-    assert compare(flatten(dict(scaleway.CONFIGURATION)), real) == {}
+    assert compare(flatten(dict(Scaleway.configuration)), real) == {}
 
 
 def replaces(schema: dict[str, Any], declared: dict[str, Any]) -> bool:
@@ -149,7 +149,7 @@ def replaces(schema: dict[str, Any], declared: dict[str, Any]) -> bool:
 def test_openstack_configuration_matches_the_real_schema() -> None:
     schema = json.loads(shared("providers/openstack.json").read_text())
     real = recorded(schema, schema["provider"]["inputProperties"], [])
-    assert compare(flatten(dict(openstack.CONFIGURATION)), real) == {}
+    assert compare(flatten(dict(Openstack.configuration)), real) == {}
 
 
 def test_undeclared_property_is_rejected() -> None:

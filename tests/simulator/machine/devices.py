@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.documents import document
 from tests.simulator.machine.lab import Lab, insecure, until
 

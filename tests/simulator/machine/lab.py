@@ -37,8 +37,10 @@ from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.faults import Faults
 from talos_stacks.simulator.journal import Journal
-from talos_stacks.simulator.machine import Hardware, SimulatedMachine, Simulation
 from talos_stacks.simulator.machine.api.dispatch import METHODS
+from talos_stacks.simulator.machine.environment import Simulation
+from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL
 from talos_stacks.simulator.tools.kubernetes import ensure_programs

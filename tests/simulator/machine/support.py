@@ -10,8 +10,8 @@ from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
 from talos_stacks.clients.talos.gen.lifecycle_pb2 import LifecycleServiceUpgradeRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import EtcdMemberListRequest, ResetRequest
 from talos_stacks.machinery.pki import CLIENT_AUTH
-from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.http import Response, send_request
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from tests.documents import document
 from tests.simulator.machine.lab import Lab, until

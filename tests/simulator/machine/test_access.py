@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code
 from talos_stacks.machinery.clients import issue_identity
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.simulator.machine.lab import Lab
 from tests.simulator.machine.support import start_machine
 

@@ -12,8 +12,8 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cosi_pb2 import GetRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest, UpgradeRequest
-from talos_stacks.simulator.machine import SimulatedMachine
 from talos_stacks.simulator.machine.configuration import needs_reboot, validate_config
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.documents import document
 from tests.simulator.machine.lab import Lab, Mode, until
 from tests.simulator.machine.support import FILE, SYSCTL, start_machine, start_machine_with_version

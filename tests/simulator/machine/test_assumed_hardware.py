@@ -3,10 +3,10 @@
 import pytest
 
 from talos_stacks.machinery.cel.evaluate import evaluate
-from talos_stacks.simulator.machine import Disk, Hardware, SimulatedMachine
 from talos_stacks.simulator.machine.assumed_hardware import assume_hardware, fit_port, new_disk
-from talos_stacks.simulator.machine.hardware import Port
+from talos_stacks.simulator.machine.hardware import Disk, Hardware, Port
 from talos_stacks.simulator.machine.links import KernelNetwork
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.settings import Settings
 from tests.simulator.machine.devices import configure, volume, volume_status
 from tests.simulator.machine.lab import Lab

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.clients.talos.gen.machine_pb2 import UpgradeRequest
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import installer

@@ -22,7 +22,7 @@ class FakeEtcd(EtcdClient):
 
     async def add_learner(self, peer_url: str) -> int:
         if any(peer_url in existing.peer_urls for existing in self.current):
-            raise EtcdError("etcdserver: Peer URLs already exists", 9)
+            raise EtcdError("etcdserver: Peer URLs already exists")
         self.current.append(Member(99, "", (peer_url,), (), is_learner=True))
         return 99
 

@@ -37,6 +37,7 @@ from talos_stacks.simulator.machine.kubernetes.manifests import manifests
 from talos_stacks.simulator.machine.mini_apiserver import operators
 from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.storage import StorageLayout
+from talos_stacks.simulator.machine.workloads import REPORT_INTERVAL
 from tests.advice.following import commands_in, follow
 from tests.checkout import ROOT
 from tests.cli.machines import member
@@ -342,13 +343,13 @@ async def test_presets_read_the_objects_of_operators(
 
     assert all("the cluster has no kind" in result for result in await poll())
     monkeypatch.setattr(cluster.simulation.storage, "layout", lambda: StorageLayout(frozenset(PRESETS)))
-    now = cluster.clock.now() + operators.REPORT_INTERVAL
+    now = cluster.clock.now() + REPORT_INTERVAL
     await install_operator_objects(cluster, client, now)
     assert await find_checks(client, HealthChecks()) == tuple(map(Check, PRESETS))
     ceph, longhorn, postgres = await poll()  # Each status is healthy, but nothing proves that it is current.
     assert "a new status" in ceph and "only 0 of 2 replicas" in longhorn and "is not ready" in postgres
     await start_operator_pods(cluster, client)
-    await install_operator_objects(cluster, client, now + operators.REPORT_INTERVAL)
+    await install_operator_objects(cluster, client, now + REPORT_INTERVAL)
     assert await poll() == ["", "", ""]
 
 

@@ -7,7 +7,7 @@ from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.machine_pb2 import ResetRequest
 from talos_stacks.machinery import generate_secrets
-from talos_stacks.simulator.machine import Hardware, HardwareError
+from talos_stacks.simulator.machine.hardware import Hardware, HardwareError
 from tests.simulator.machine.lab import Lab, insecure, until
 from tests.simulator.machine.support import start_machine
 

@@ -4,7 +4,7 @@ import pytest
 from grpclib import GRPCError, Status
 
 from talos_stacks.clients.talos.gen.cosi_pb2 import ListRequest
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.compatibility.pins import assert_pinned_keys
 from tests.simulator.machine.lab import Lab, Mode, insecure, until
 

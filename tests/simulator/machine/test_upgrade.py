@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest, SequenceEvent, UpgradeRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import MACHINE_STAGE_RUNNING, MachineStatusSpec
 from talos_stacks.simulator.image_factory.images import Registry, canonicalize
-from talos_stacks.simulator.machine import SimulatedMachine
+from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.releases import can_upgrade
 from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schematic, image_version
 from tests.simulator.machine.lab import Lab, until
@@ -95,8 +95,11 @@ def test_installer_accepts_hosts_two_minors_older_to_one_newer(host: str, target
 
 def test_second_installation_before_boot_deletes_running_entry() -> None:
     disk = SystemDisk()
-    first = disk.write("a", "v1.13.0", "")
-    second = disk.write("b", "v1.13.0", "")
+    disk.write("a", "v1.13.0", "")
+    first = disk.default
+    disk.write("b", "v1.13.0", "")
+    second = disk.default
+    assert (first.image, second.image) == ("a", "b")
     assert (disk.default, disk.fallback, second.label) == (second, first, "Talos-v1.13.0~1")
     disk.write("c", "v1.14.0", "")
     assert disk.fallback == second and first not in (disk.default, disk.fallback)

@@ -5,11 +5,11 @@ import secrets
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.cloud.openstack import networking
-from talos_stacks.simulator.cloud.openstack.compute import BootVolumes, Compute, Resized, ServerMachine
+from talos_stacks.simulator.cloud.openstack.compute import BootVolumes, Compute, Resized
 from talos_stacks.simulator.cloud.openstack.networking import FloatingIps, Service, Transaction
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack import cloud
@@ -19,13 +19,12 @@ from talos_stacks.simulator.fake_providers.openstack.server import describe_disk
 from talos_stacks.simulator.fake_providers.resource import get
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.journal import Journal
+from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
+from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response
 from talos_stacks.simulator.networking.external_network import ExternalNetwork
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackFile, read
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 
 _VERSIONS = {"compute": "/v2.1"}
 """The version suffix of a service's URL in the catalog."""
@@ -86,7 +85,7 @@ class Api:
 
 
 def build_services(
-    servers: Mapping[str, ServerMachine],
+    servers: Mapping[str, KubeadmMachine],
     stop: Callable[[str], Awaitable[object]],
     change: Transaction,
     resized: Resized | None = None,
@@ -105,7 +104,7 @@ def build_services(
 async def serve(
     run: Run,
     stack: StackFile,
-    cluster: "KubeadmCluster | None",
+    cluster: KubeadmCluster | None,
     stop: Callable[[str], Awaitable[object]],
     outside: tuple[int, Journal] | None = None,
 ) -> None:

@@ -4,13 +4,14 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from http import HTTPStatus
-from typing import Any, Protocol, Unpack
+from typing import Any
 
 from talos_stacks.simulator.cloud.openstack.networking import Transaction, mark_deleted
 from talos_stacks.simulator.fake_providers.cloud import dependents
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.openstack.server import boot_volume_size
-from talos_stacks.simulator.journal import Details, JournalEvent
+from talos_stacks.simulator.journal import JournalEvent
+from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
 from talos_stacks.simulator.machine.http import Response
 
 _BOOT_VOLUME = "boot-"
@@ -21,26 +22,12 @@ Resized = Callable[[str], Awaitable[None]]
 """Shows the server with this id its new disks."""
 
 
-class ServerMachine(Protocol):
-    """The simulated machine behind a server."""
-
-    @property
-    def name(self) -> str:
-        """The machine's name in the lab."""
-
-    def describe(self) -> Mapping[str, Any]:
-        """Return a description that includes ``stage``."""
-
-    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
-        """Write an event to the journal."""
-
-
 class Compute:
     """Handles compute requests, and tracks the servers that are stopping."""
 
     def __init__(
         self,
-        servers: Mapping[str, ServerMachine],
+        servers: Mapping[str, KubeadmMachine],
         stop: Callable[[str], Awaitable[object]],
         change: Transaction,
         machines: SimulatorClient | None = None,
@@ -118,7 +105,7 @@ class Compute:
             return {**common, "status": "ERROR", "addresses": {}, "fault": fault}
         return {**common, "status": server["state"]["powerState"].upper(), "OS-EXT-STS:task_state": server.get("task")}
 
-    def _describe(self, server_id: str, machine: ServerMachine) -> dict[str, Any]:
+    def _describe(self, server_id: str, machine: KubeadmMachine) -> dict[str, Any]:
         with self._change() as inventory:
             state = _vm_state(inventory[server_id], machine)
             addresses = [
@@ -140,7 +127,7 @@ class Compute:
         return server_id in self._stopping and not self._stopping[server_id].done()
 
     def _conflict(
-        self, server_id: str, machine: ServerMachine, action: str, states: Collection[str]
+        self, server_id: str, machine: KubeadmMachine, action: str, states: Collection[str]
     ) -> Response | None:
         """Reject an action on a locked or busy server, or outside ``states`` (recordings stop-*, detach-*)."""
         with self._change() as inventory:
@@ -155,14 +142,14 @@ class Compute:
             return None
         return _error(HTTPStatus.CONFLICT, "conflictingRequest", message)
 
-    def _stop_server(self, server_id: str, machine: ServerMachine) -> Response:
+    def _stop_server(self, server_id: str, machine: KubeadmMachine) -> Response:
         if conflict := self._conflict(server_id, machine, "stop", {"active"}):
             return conflict
         machine.record(JournalEvent.SERVER_STOPPED, server=server_id)
         self._stopping[server_id] = asyncio.ensure_future(self._stop(machine.name))
         return Response(HTTPStatus.ACCEPTED)
 
-    def _detach_port(self, server_id: str, machine: ServerMachine, port: str) -> Response:
+    def _detach_port(self, server_id: str, machine: KubeadmMachine, port: str) -> Response:
         """Detach a port. One that was created with the server is deleted; any other stays and keeps its address."""
         if conflict := self._conflict(server_id, machine, "detach_interface", {"active", "paused", "stopped"}):
             return conflict
@@ -176,7 +163,7 @@ class Compute:
         return Response(HTTPStatus.ACCEPTED)
 
 
-def _vm_state(server: Mapping[str, Any], machine: ServerMachine) -> str:
+def _vm_state(server: Mapping[str, Any], machine: KubeadmMachine) -> str:
     """Return the state that the inventory sets, such as ``paused``, or else the machine's power state."""
     return str(server.get("vm_state") or ("stopped" if machine.describe()["stage"] == "off" else "active"))
 

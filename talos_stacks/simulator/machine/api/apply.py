@@ -2,14 +2,11 @@
 
 from grpclib import GRPCError, Status
 
-from talos_stacks.clients.talos.gen.machine_pb2 import (
-    ApplyConfiguration,
-    ApplyConfigurationRequest,
-    ApplyConfigurationResponse,
-)
+from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfiguration, ApplyConfigurationResponse
+from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest as Request
 from talos_stacks.machinery.go_formats import format_go_duration
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import partitions, releases
+from talos_stacks.simulator.machine import configuration, partitions, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, has_maintenance_service
 from talos_stacks.simulator.machine.apid import ADMIN
 from talos_stacks.simulator.machine.assumed_hardware import assume_hardware
@@ -17,14 +14,12 @@ from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import (
     ConfigRejectedError,
     UnparsableError,
-    diff,
     needs_reboot,
     validate_config,
 )
 from talos_stacks.simulator.machine.settings import Settings
 
-Request = ApplyConfigurationRequest
-Mode = ApplyConfigurationRequest.Mode
+Mode = Request.Mode
 _TRY_TIMEOUT = 60.0  # seconds until try mode reverts a configuration
 
 
@@ -39,9 +34,7 @@ async def apply_configuration(call: Call) -> ApplyConfigurationResponse:
         return _apply(session, call)
 
 
-def _apply_in_maintenance_service(
-    session: BootSession, request: ApplyConfigurationRequest
-) -> ApplyConfigurationResponse:
+def _apply_in_maintenance_service(session: BootSession, request: Request) -> ApplyConfigurationResponse:
     """Apply immediately in every accepted mode. The response has no mode set, which decodes as REBOOT."""
     if request.mode not in (Request.AUTO, Request.REBOOT, Request.TRY):
         name = Mode.Name(request.mode).lower().replace("_", "-")
@@ -52,13 +45,13 @@ def _apply_in_maintenance_service(
     if request.dry_run:
         summary = "Dry run summary:\nNode is running in maintenance mode and does not have a config yet."
         return _response(Request.REBOOT, summary, warnings)
-    _record(session, settings, Request.NO_REBOOT, dry_run=False)
+    _record(session, settings, Request.NO_REBOOT)
     _commit(session, request, Request.NO_REBOOT, text, settings)
     return _response(Request.REBOOT, "", warnings)
 
 
 def _apply(session: BootSession, call: Call) -> ApplyConfigurationResponse:
-    request: ApplyConfigurationRequest = call.request
+    request: Request = call.request
     rebooting = session.applied_with_reboot and _minor(session) >= releases.APPLY_ONCE
     if rebooting or session.ended_with.done():
         raise GRPCError(
@@ -72,10 +65,10 @@ def _apply(session: BootSession, call: Call) -> ApplyConfigurationResponse:
         session.try_mode.cancel()  # even for a dry run, and for a configuration that is rejected
     text, settings, warnings = _validate(session, request)
     mode, details = _resolve_mode(session, request.mode, text, settings)
-    _record(session, settings, mode, request.dry_run)
     if request.dry_run:
-        changes = diff(session.text, text) or "No changes."
+        changes = configuration.diff(session.text, text) or "No changes."
         return _response(mode, f"Dry run summary:\n{details} (skipped in dry-run).\nConfig diff:\n\n{changes}", ())
+    _record(session, settings, mode)
     if (request.mode, mode) == (Request.AUTO, Request.REBOOT):
         details += f": {_reboot_required_message(session, text)}"
     if mode == Request.TRY:
@@ -85,7 +78,7 @@ def _apply(session: BootSession, call: Call) -> ApplyConfigurationResponse:
     return _response(mode, details, warnings)
 
 
-def _validate(session: BootSession, request: ApplyConfigurationRequest) -> tuple[str, Settings, tuple[str, ...]]:
+def _validate(session: BootSession, request: Request) -> tuple[str, Settings, tuple[str, ...]]:
     try:
         text = request.data.decode()
         mode = "metal" if session.hardware.platform == "metal" else "cloud"
@@ -113,8 +106,8 @@ def _check_install_disk(session: BootSession, settings: Settings) -> None:
     """
     if session.hardware.preinstalled or (session.machine.disk.installed and not has_maintenance_service(session)):
         return
-    if partitions.has_legacy_selector(settings) and not partitions.select(settings, session.hardware):
-        reason = f"no disks matched the expression: {partitions.expression(settings)}"
+    if partitions.has_legacy_selector(settings) and not partitions.install_disk(settings, session.hardware):
+        reason = f"no disks matched the expression: {partitions.install_selector(settings)}"
         raise ConfigRejectedError(f"1 error occurred:\n\t* v1alpha1.Config: 1 error occurred:\n\t* {reason}\n\n\n\n")
 
 
@@ -149,12 +142,10 @@ def _minor(session: BootSession) -> int:
 
 
 def _reboot_required_message(session: BootSession, text: str) -> str:
-    return f"this config change can't be applied in immediate mode\ndiff:\n{diff(session.text, text)}"
+    return f"this config change can't be applied in immediate mode\ndiff:\n{configuration.diff(session.text, text)}"
 
 
-def _commit(
-    session: BootSession, request: ApplyConfigurationRequest, mode: "Mode.ValueType", text: str, settings: Settings
-) -> None:
+def _commit(session: BootSession, request: Request, mode: "Mode.ValueType", text: str, settings: Settings) -> None:
     if mode != Request.TRY:
         if session.machine.disk.installed and session.fault("full-disk"):
             raise GRPCError(Status.UNKNOWN, "error writing the configuration: no space left on device")
@@ -168,20 +159,19 @@ def _commit(
         session.end("reboot")
 
 
-def _try_seconds(request: ApplyConfigurationRequest) -> float:
+def _try_seconds(request: Request) -> float:
     is_set = request.HasField("try_mode_timeout")
     return request.try_mode_timeout.ToTimedelta().total_seconds() if is_set else _TRY_TIMEOUT
 
 
-def _record(session: BootSession, settings: Settings, mode: "Mode.ValueType", dry_run: bool) -> None:
-    if not dry_run:
-        session.record(
-            JournalEvent.CONFIGURATION,
-            mode=Request.Mode.Name(mode),
-            hostname=settings.hostname or "",
-            addresses=list(settings.addresses),
-            role=settings.role,
-        )
+def _record(session: BootSession, settings: Settings, mode: "Mode.ValueType") -> None:
+    session.record(
+        JournalEvent.CONFIGURATION,
+        mode=Mode.Name(mode),
+        hostname=settings.hostname or "",
+        addresses=list(settings.addresses),
+        role=settings.role,
+    )
 
 
 def _response(mode: "Mode.ValueType", details: str, warnings: tuple[str, ...]) -> ApplyConfigurationResponse:

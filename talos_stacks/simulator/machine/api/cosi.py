@@ -129,7 +129,7 @@ def _resources(call: Call) -> Iterator[cosi_pb2.Resource]:
         yield cosi_pb2.Resource(metadata=metadata, spec=cosi_pb2.Spec(proto_spec=item.proto, yaml_spec=item.yaml))
 
 
-COSI: Mapping[str, RpcHandler] = {
+HANDLERS: Mapping[str, RpcHandler] = {
     "/cosi.resource.State/Get": get,
     "/cosi.resource.State/List": list_resources,
     "/cosi.resource.State/Watch": watch,

@@ -1,8 +1,4 @@
-"""Route each Talos API call: inject faults, identify the caller, proxy, authorize, and record the result.
-
-It is a server of its own with few calls and no role check (Talos v1.12.11 internal/app/maintenance/server.go). From
-1.13 on, the ordinary API serves maintenance mode and treats every client as os:reader.
-"""
+"""Route each Talos API call: inject faults, identify the caller, proxy, authorize, and record the result."""
 
 import inspect
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
@@ -34,7 +30,11 @@ _SIDEROLINK_ONLY = ("Version", "Upgrade", "Reset")
 
 
 def has_maintenance_service(session: BootSession) -> bool:
-    """Return whether the maintenance service serves the API, instead of the regular server."""
+    """Return whether the maintenance service serves the API, instead of the regular server.
+
+    It is a server of its own with few calls and no role check (Talos v1.12.11 internal/app/maintenance/server.go). From
+    1.13 on, the ordinary API serves maintenance mode and treats every client as os:reader.
+    """
     return not session.configured and releases.minor(session.entry.version) < releases.ONE_API
 
 

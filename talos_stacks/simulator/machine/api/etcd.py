@@ -183,7 +183,7 @@ async def _alarms(call: Call, *, disarm: bool) -> list[machine_pb2.EtcdMemberAla
     return [machine_pb2.EtcdMemberAlarm(member_id=member, alarm=kinds.Value(kind)) for member, kind in raised]
 
 
-ETCD: Mapping[str, RpcHandler] = {
+HANDLERS: Mapping[str, RpcHandler] = {
     f"{_PATH}/EtcdMemberList": member_list,
     f"{_PATH}/EtcdStatus": status,
     f"{_PATH}/EtcdRemoveMemberByID": remove_member,

@@ -160,4 +160,4 @@ def _describe_problem(machines: list[MachineView], problem: str) -> str:
     return f"{', '.join(machine.hardware.address for machine in machines)}: {problem}" if machines else ""
 
 
-HEALTH: Mapping[str, RpcHandler] = {"/cluster.ClusterService/HealthCheck": health_check}
+HANDLERS: Mapping[str, RpcHandler] = {"/cluster.ClusterService/HealthCheck": health_check}

@@ -22,7 +22,6 @@ from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.hardware import Disk
 from talos_stacks.simulator.machine.kubernetes import arguments
 from talos_stacks.simulator.machine.services import status
-from talos_stacks.simulator.machine.services.status import services
 from talos_stacks.simulator.machine.views import Container
 
 _PATH = "/machine.MachineService"
@@ -57,7 +56,6 @@ async def _version(call: Call) -> machine_pb2.VersionResponse:
 
 
 async def _hostname(call: Call) -> machine_pb2.HostnameResponse:
-    """Return the hostname."""
     return machine_pb2.HostnameResponse(messages=[machine_pb2.Hostname(hostname=call.session.hostname)])
 
 
@@ -70,12 +68,11 @@ async def _memory(call: Call) -> machine_pb2.MemoryResponse:
 
 async def _service_list(call: Call) -> machine_pb2.ServiceListResponse:
     """List every service with its health."""
-    infos = [service.to_message(call.session.started) for service in services(call.session)]
+    infos = [service.to_message(call.session.started) for service in status.services(call.session)]
     return machine_pb2.ServiceListResponse(messages=[machine_pb2.ServiceList(services=infos)])
 
 
 async def _disks(call: Call) -> storage_pb2.DisksResponse:
-    """List the machine's disks."""
     machine = call.session.machine
     infos = [_disk(disk, disk.name == machine.partitions.system_disk) for disk in machine.hardware.block_devices]
     return storage_pb2.DisksResponse(messages=[storage_pb2.Disks(disks=infos)])
@@ -129,16 +126,6 @@ def _disk(disk: Disk, system: bool) -> storage_pb2.Disk:
     )
 
 
-INSPECT: Mapping[str, RpcHandler] = {
-    f"{_PATH}/Version": _version,
-    f"{_PATH}/Hostname": _hostname,
-    f"{_PATH}/Memory": _memory,
-    f"{_PATH}/ServiceList": _service_list,
-    f"{_PATH}/Read": _read,
-    "/storage.StorageService/Disks": _disks,
-}
-
-
 async def _containers(call: Call) -> machine_pb2.ContainersResponse:
     """List the sandbox and the container of each static pod."""
     if (call.request.namespace, call.request.driver) != (_NAMESPACE, common_pb2.CRI):
@@ -147,7 +134,7 @@ async def _containers(call: Call) -> machine_pb2.ContainersResponse:
     return machine_pb2.ContainersResponse(messages=[machine_pb2.Container(containers=infos)])
 
 
-async def _logs(call: Call) -> AsyncIterator[common_pb2.Data]:
+async def _logs(call: Call) -> AsyncIterator[Data]:
     """Stream the last lines of the log of the kubelet or of a static pod's container."""
     request, session = call.request, call.session
     now = datetime.now(UTC)
@@ -168,13 +155,13 @@ async def _logs(call: Call) -> AsyncIterator[common_pb2.Data]:
     else:
         raise GRPCError(Status.UNKNOWN, f'container "{request.id}" not found')
     for line in lines if request.tail_lines < 0 else lines[max(len(lines) - request.tail_lines, 0) :]:
-        yield common_pb2.Data(bytes=f"{line}\n".encode())
+        yield Data(bytes=f"{line}\n".encode())
 
 
-async def _dmesg(call: Call) -> AsyncIterator[common_pb2.Data]:
+async def _dmesg(call: Call) -> AsyncIterator[Data]:
     """Stream the kernel's log, which has only the lines about pulls here."""
     for line in list(call.session.kernel_log.lines):
-        yield common_pb2.Data(bytes=f"{line}\n".encode())
+        yield Data(bytes=f"{line}\n".encode())
 
 
 def _has_started(session: BootSession, service: str) -> bool:
@@ -207,7 +194,6 @@ def _log_links(session: BootSession) -> Iterator[tuple[str, int]]:
 
 
 async def _restart_service(call: Call) -> machine_pb2.ServiceRestartResponse:
-    """Restart the kubelet."""
     if call.request.id != "kubelet":
         raise GRPCError(Status.UNIMPLEMENTED, f"restarting {call.request.id} is not simulated")
     call.session.kubelet_service.restart()
@@ -251,15 +237,6 @@ def _container_id(session: BootSession, container: Container) -> str:
     return f"kube-system/{container.pod.name}-{session.hostname}:{container.pod.name}:{container.id[:12]}"
 
 
-CONTAINERS: Mapping[str, RpcHandler] = {
-    "/machine.MachineService/Containers": _containers,
-    "/machine.MachineService/Dmesg": _dmesg,
-    "/machine.MachineService/Logs": _logs,
-    "/machine.MachineService/List": _list_files,
-    "/machine.MachineService/ServiceRestart": _restart_service,
-}
-
-
 async def events(call: Call) -> AsyncIterator[Event]:
     """Stream an empty event as an acknowledgment, past events if requested, and then every change.
 
@@ -300,3 +277,19 @@ def _status(session: BootSession) -> bytes:
         readiness.unmet_conditions.add(name=name, reason=reason)
     stage = MachineStatusEvent.MachineStage.Value(session.stage.upper())
     return MachineStatusEvent(stage=stage, status=readiness).SerializeToString()
+
+
+HANDLERS: Mapping[str, RpcHandler] = {
+    f"{_PATH}/Events": events,
+    f"{_PATH}/Version": _version,
+    f"{_PATH}/Hostname": _hostname,
+    f"{_PATH}/Memory": _memory,
+    f"{_PATH}/ServiceList": _service_list,
+    f"{_PATH}/Read": _read,
+    "/storage.StorageService/Disks": _disks,
+    f"{_PATH}/Containers": _containers,
+    f"{_PATH}/Dmesg": _dmesg,
+    f"{_PATH}/Logs": _logs,
+    f"{_PATH}/List": _list_files,
+    f"{_PATH}/ServiceRestart": _restart_service,
+}

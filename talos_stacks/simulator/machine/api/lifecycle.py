@@ -16,14 +16,14 @@ from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from talos_stacks.machinery import KeyPair, kubeconfig_of
 from talos_stacks.machinery.pki import CLIENT_AUTH, issue_certificate, subject_name
 from talos_stacks.simulator.journal import Erasure, JournalEvent
-from talos_stacks.simulator.machine import drain, releases, sequences
+from talos_stacks.simulator.machine import drain, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.apid import ADMIN
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.context import is_synchronized
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.pki import CertificateAuthority
-from talos_stacks.simulator.machine.sequences import POWER_CYCLE, REBOOT, SHUTDOWN
+from talos_stacks.simulator.machine.sequences import POWER_CYCLE, REBOOT, RESET, SHUTDOWN
 from talos_stacks.simulator.machine.settings import Settings
 
 _PATH = "/machine.MachineService"
@@ -58,19 +58,20 @@ async def reboot(call: Call) -> machine_pb2.RebootResponse:
     """Reboot, with kexec unless the request asks for a power cycle."""
     outcome = POWER_CYCLE if call.request.mode == machine_pb2.RebootRequest.POWERCYCLE else REBOOT
     actor = str(uuid.uuid4())
-    call.session.sequences.start(sequences.REBOOT, actor, lambda: _end(call, outcome, actor))
+    call.session.sequences.start(REBOOT, actor, lambda: end_session(call.session, outcome, actor))
     return machine_pb2.RebootResponse(messages=[machine_pb2.Reboot(actor_id=actor)])
 
 
 async def _shutdown(call: Call) -> machine_pb2.ShutdownResponse:
     """Shut down. The machine stays off until it is powered on."""
     actor = str(uuid.uuid4())
-    call.session.sequences.start(sequences.SHUTDOWN, actor, lambda: _end(call, SHUTDOWN, actor))
+    call.session.sequences.start(SHUTDOWN, actor, lambda: end_session(call.session, SHUTDOWN, actor))
     return machine_pb2.ShutdownResponse(messages=[machine_pb2.Shutdown(actor_id=actor)])
 
 
-async def _end(call: Call, outcome: str, actor: str) -> None:
-    call.session.end(outcome, actor)
+async def end_session(session: BootSession, outcome: str, actor: str) -> None:
+    """Run a sequence that only reboots or shuts down."""
+    session.end(outcome, actor)
 
 
 async def _rollback(call: Call) -> machine_pb2.RollbackResponse:
@@ -83,16 +84,8 @@ async def _rollback(call: Call) -> machine_pb2.RollbackResponse:
         raise GRPCError(Status.UNKNOWN, "previous UKI not found")
     call.session.record(JournalEvent.TURNED_BACK, to=previous.version)
     actor = str(uuid.uuid4())
-    call.session.sequences.start(sequences.REBOOT, actor, lambda: _end(call, REBOOT, actor), takes_over=True)
+    call.session.sequences.start(REBOOT, actor, lambda: end_session(call.session, REBOOT, actor), takes_over=True)
     return machine_pb2.RollbackResponse(messages=[machine_pb2.Rollback()])
-
-
-LIFECYCLE: Mapping[str, RpcHandler] = {
-    f"{_PATH}/Bootstrap": _bootstrap,
-    f"{_PATH}/Reboot": reboot,
-    f"{_PATH}/Shutdown": _shutdown,
-    f"{_PATH}/Rollback": _rollback,
-}
 
 
 async def kubeconfig(call: Call) -> AsyncIterator[Data]:
@@ -137,7 +130,7 @@ async def reset(call: Call) -> machine_pb2.ResetResponse:
     labels = frozenset(spec.label for spec in request.system_partitions_to_wipe if spec.wipe)
     _check_user_disks(call.session, request)
     _check_labels(call.session, labels)
-    call.session.sequences.start(sequences.RESET, actor, lambda: _reset(call.session, request, labels, actor))
+    call.session.sequences.start(RESET, actor, lambda: _reset(call.session, request, labels, actor))
     return machine_pb2.ResetResponse(messages=[machine_pb2.Reset(actor_id=actor)])
 
 
@@ -216,9 +209,6 @@ def _wipe(session: BootSession, labels: frozenset[str]) -> None:
     machine.partitions.drop(labels - {"META"})
 
 
-RESET: Mapping[str, RpcHandler] = {"/machine.MachineService/Reset": reset}
-
-
 async def _wipe_block_devices(call: Call) -> storage_pb2.BlockDeviceWipeResponse:
     """Wipe whole disks. Until its next boot, Talos keeps the volumes that it has found."""
     session, machine = call.session, call.session.machine
@@ -226,7 +216,7 @@ async def _wipe_block_devices(call: Call) -> storage_pb2.BlockDeviceWipeResponse
         raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
     if not session.configured and releases.minor(session.entry.version) < releases.MAINTENANCE_WIPE:
         raise GRPCError(Status.UNIMPLEMENTED, "API is not implemented in maintenance mode")
-    paths = [_validate(session, device) for device in call.request.devices]
+    paths = [_validate_wipe(session, device) for device in call.request.devices]
     machine.record_erasure(Erasure.WIPE, paths)
     if machine.partitions.system_disk in paths:
         machine.wipe(paths)
@@ -235,7 +225,7 @@ async def _wipe_block_devices(call: Call) -> storage_pb2.BlockDeviceWipeResponse
     return storage_pb2.BlockDeviceWipeResponse(messages=[storage_pb2.BlockDeviceWipe()])
 
 
-def _validate(session: BootSession, request: storage_pb2.BlockDeviceWipeDescriptor) -> str:
+def _validate_wipe(session: BootSession, request: storage_pb2.BlockDeviceWipeDescriptor) -> str:
     """Return the path of a disk that can be wiped."""
     path, subject = f"/dev/{request.device}", f'blockdevice "{request.device}"'
     disk = next((disk for disk in session.hardware.block_devices if disk.name == path), None)
@@ -253,4 +243,12 @@ def _validate(session: BootSession, request: storage_pb2.BlockDeviceWipeDescript
     return path
 
 
-WIPE: Mapping[str, RpcHandler] = {"/storage.StorageService/BlockDeviceWipe": _wipe_block_devices}
+HANDLERS: Mapping[str, RpcHandler] = {
+    f"{_PATH}/Kubeconfig": kubeconfig,
+    f"{_PATH}/Bootstrap": _bootstrap,
+    f"{_PATH}/Reboot": reboot,
+    f"{_PATH}/Shutdown": _shutdown,
+    f"{_PATH}/Rollback": _rollback,
+    f"{_PATH}/Reset": reset,
+    "/storage.StorageService/BlockDeviceWipe": _wipe_block_devices,
+}

@@ -14,6 +14,7 @@ from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import boot, drain, pulls, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
+from talos_stacks.simulator.machine.api.lifecycle import end_session
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.sequences import POWER_CYCLE, REBOOT, STAGE_UPGRADE, UPGRADE
@@ -124,14 +125,6 @@ def _progress(image: str, offset: int) -> image_pb2.ImageServicePullResponse:
     )
 
 
-IMAGES: Mapping[str, RpcHandler] = {
-    "/machine.MachineService/ImageList": _image_list,
-    "/machine.MachineService/ImagePull": _image_pull,
-    "/machine.ImageService/Pull": _pull,
-    "/machine.ImageService/List": _images,
-}
-
-
 async def _legacy_upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     """Pull the image, check etcd quorum and start the upgrade. With ``stage``, the next boot installs it.
 
@@ -153,15 +146,11 @@ async def _legacy_upgrade(call: Call) -> machine_pb2.UpgradeResponse:
     outcome = POWER_CYCLE if request.reboot_mode == machine_pb2.UpgradeRequest.POWERCYCLE else REBOOT
     if request.stage:
         session.machine.disk.staged = request.image
-        session.sequences.start(STAGE_UPGRADE, actor, lambda: _reboot(session, outcome, actor))
+        session.sequences.start(STAGE_UPGRADE, actor, lambda: end_session(session, outcome, actor))
     else:
         session.sequences.start(UPGRADE, actor, lambda: _upgrade(session, request.image, outcome, actor))
     message = machine_pb2.Upgrade(ack="Upgrade request received", actor_id=actor)
     return machine_pb2.UpgradeResponse(messages=[message])
-
-
-async def _reboot(session: BootSession, outcome: str, actor: str) -> None:
-    session.end(outcome, actor)
 
 
 async def _upgrade(session: BootSession, image: str, outcome: str, actor: str) -> None:
@@ -170,7 +159,7 @@ async def _upgrade(session: BootSession, image: str, outcome: str, actor: str) -
         return await session.fail_sequence("the node was not cordoned within a minute", actor)
     await drain.drain(session)
     await session.stop_services()
-    if code := await boot.run(session, image, lambda _: None):
+    if code := await boot.install_upgrade(session, image, lambda _: None):
         return await session.fail_sequence(f"the installer ended with exit code {code}", actor)
     return session.end(outcome, actor)
 
@@ -200,9 +189,6 @@ async def _check_members(etcd: Etcd) -> None:
         hosts = [urlsplit(url).hostname or "" for url in member.client_urls]
         if not await etcd.at(hosts).healthy():
             raise EtcdError(f"etcd member {member.id:016x} is not healthy; all members must be healthy to upgrade")
-
-
-UPGRADE_CALLS: Mapping[str, RpcHandler] = {"/machine.MachineService/Upgrade": _legacy_upgrade}
 
 
 async def upgrade(call: Call) -> AsyncIterator[lifecycle_pb2.LifecycleServiceUpgradeResponse]:
@@ -236,8 +222,15 @@ async def _install(session: BootSession, image: str, updates: "asyncio.Queue[Pro
             updates.put_nowait(Progress(message=f"{text}\n"[start : start + _CHUNK]))
 
     async with session.upgrading:
-        code = await boot.run(session, image, log, with_lifecycle_service=True)
+        code = await boot.install_upgrade(session, image, log, with_lifecycle_service=True)
         updates.put_nowait(Progress(exit_code=code))
 
 
-LIFECYCLE_SERVICE: Mapping[str, RpcHandler] = {"/machine.LifecycleService/Upgrade": upgrade}
+HANDLERS: Mapping[str, RpcHandler] = {
+    "/machine.MachineService/ImageList": _image_list,
+    "/machine.MachineService/ImagePull": _image_pull,
+    "/machine.ImageService/Pull": _pull,
+    "/machine.ImageService/List": _images,
+    "/machine.MachineService/Upgrade": _legacy_upgrade,
+    "/machine.LifecycleService/Upgrade": upgrade,
+}

@@ -1,11 +1,8 @@
 """The kubelet as a service of Talos, and the static pods that Talos renders for it.
 
-Source: Talos v1.13.9 controllers/k8s/kubelet_service.go.
-
-Sources: Talos v1.13.9 controllers/k8s/control_plane_static_pod.go and render_config_static_pods.go, the kubelet's
-default ``httpCheckFrequency``, and the recording timeline-apiserver-bad-flag.json. The delay is always a whole period.
-
-Source: Talos v1.13.9 controllers/k8s/static_pod_config.go.
+Sources: kubelet_service.go, static_pod_config.go, control_plane_static_pod.go and render_config_static_pods.go in
+controllers/k8s of Talos v1.13.9. A change of a static pod always takes a whole period of the kubelet's default
+``httpCheckFrequency`` (recording timeline-apiserver-bad-flag.json).
 """
 
 import asyncio
@@ -21,7 +18,6 @@ from talos_stacks.simulator.machine.documents import Document, section
 from talos_stacks.simulator.machine.flags import extra_flags, flag_error
 from talos_stacks.simulator.machine.resources import kubernetes as resources
 from talos_stacks.simulator.machine.resources.base import ResourceContext
-from talos_stacks.simulator.machine.resources.kubernetes import KUBELET_INPUTS, versions
 from talos_stacks.simulator.machine.views import Pod
 
 _DEFAULT_IMAGE = "ghcr.io/siderolabs/kubelet:v1.36.2"
@@ -48,7 +44,8 @@ class KubeletService:
 
     def reconcile(self) -> None:
         """Restart the kubelet if its settings have changed."""
-        before, self._inputs = self._inputs, [versions(self._session, kind) for kind in KUBELET_INPUTS]
+        before = self._inputs
+        self._inputs = [resources.versions(self._session, kind) for kind in resources.KUBELET_INPUTS]
         if before != self._inputs:
             self.restart()
 
@@ -100,8 +97,7 @@ class StaticPods:
     async def start(self) -> None:
         """Wait for etcd and the kubelet, then render the first pods."""
         session = self._session
-        while not (session.etcd and session.etcd.healthy and session.kubelet.running):
-            await session.clock.sleep(1.0, at_least=0.1)
+        await session.clock.wait_until(lambda: session.etcd and session.etcd.healthy and session.kubelet.running)
         self._render()
         self.polled = self.rendered
 
@@ -131,8 +127,7 @@ class StaticPods:
     async def _poll_later(self) -> None:
         clock = self._session.clock
         await clock.sleep(durations.STATIC_POD_POLL)
-        while not self._session.kubelet.running:
-            await clock.sleep(1.0, at_least=0.1)
+        await clock.wait_until(lambda: self._session.kubelet.running)
         async with self._replaced:
             self.polled = self.rendered
             self._replaced.notify_all()

@@ -1,9 +1,8 @@
 """Keep a talosconfig in a Secret for each ServiceAccount of ``talos.dev``, as ``kubernetesTalosAPIAccess`` does.
 
-Source: ``generateTalosconfig`` and ``needsUpdate`` in Talos v1.13.9 kubeaccess/serviceaccount/crd_controller.go.
-
-Source: Talos v1.13.9 controllers/kubeaccess/serviceaccount.go and serviceaccount/crd_controller.go. Talos watches the
-objects, and this controller polls them. It records no Events, and does not create the Service ``default/talos``.
+Source: Talos v1.13.9 controllers/kubeaccess/serviceaccount.go, and serviceaccount/crd_controller.go with its
+``generateTalosconfig`` and ``needsUpdate``. Talos watches the objects, and this controller polls them. It records no
+Events, and does not create the Service ``default/talos``.
 """
 
 import asyncio
@@ -81,8 +80,7 @@ class ServiceAccounts:
 
     async def _run(self, access: Document) -> None:
         session = self._session
-        while not (session.kubeapi and session.kubeapi.running):
-            await session.clock.sleep(1.0, at_least=0.1)
+        await session.clock.wait_until(lambda: session.kubeapi and session.kubeapi.running)
         async with session.simulation.service_accounts_lock:
             with contextlib.closing(Client(admin_tls(session.settings))) as client:
                 controller = _Controller(session, access, client)
@@ -146,9 +144,8 @@ class _Controller:
 
     async def _call(self, path: str, method: str = "GET", body: object = None) -> dict[str, Any]:
         """Return the response, or an empty mapping if the object is not found. Raises OSError for other failures."""
-        headers = {"content-type": "application/merge-patch+json" if method == "PATCH" else "application/json"}
         response = await self._client.request(
-            self._session.address, KUBERNETES_API_PORT, path, method=method, body=body, headers=headers
+            self._session.address, KUBERNETES_API_PORT, path, method=method, body=body
         )
         if response.status == HTTPStatus.NOT_FOUND:
             return {}

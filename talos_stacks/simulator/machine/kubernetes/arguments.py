@@ -9,16 +9,16 @@ from pathlib import Path, PurePosixPath
 
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
+from talos_stacks.machinery import KeyPair, kubeconfig_of
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import Document, decode_ca, section
 from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.pki import CertKeyPair
+from talos_stacks.simulator.machine.services.endpoints import api_server_certificate
 from talos_stacks.simulator.machine.services.etcd_member import client_url
 from talos_stacks.simulator.machine.services.kubelet import node_ips
 from talos_stacks.simulator.machine.settings import Settings
-
-_SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
 
 LOG_ON_TALOS = "/var/log/audit/kube/kube-apiserver.log"
 _DEFAULT_RULES = [{"level": "Metadata"}]
@@ -32,7 +32,7 @@ _FILE_ARGUMENTS = ("audit-policy-file", "audit-log-path", "admission-control-con
 
 
 class ComponentFiles:
-    """A folder of such files that only its owner can read."""
+    """A folder with the components' certificates, keys and configuration files, which only its owner can read."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
@@ -45,8 +45,8 @@ class ComponentFiles:
         """Delete the folder."""
         shutil.rmtree(self._folder, ignore_errors=True)
 
-    def write(self, session: BootContext, hosts: list[str]) -> None:
-        """Replace all files. ``hosts`` are the SANs of the API server certificate."""
+    def write(self, session: BootContext) -> None:
+        """Replace all files."""
         self.remove()
         self._folder.mkdir(parents=True, mode=0o700)
         settings = session.settings
@@ -54,7 +54,7 @@ class ComponentFiles:
         front = decode_ca(cluster.get("aggregatorCA"))
         self._write_pair("ca", CertKeyPair(ca.crt, ca.key))
         self._write("accepted-cas.crt", settings.accepted_kubernetes_cas)
-        self._write_pair("server", ca.issue("kube-apiserver", [SERVER_AUTH], hosts=[*_SERVICE_NAMES, *hosts]))
+        self._write_pair("server", api_server_certificate(session))
         kubelet = ca.issue("apiserver-kubelet-client", [CLIENT_AUTH], organization="system:masters")
         self._write_pair("kubelet-client", kubelet)
         self._write("front-ca.crt", front.crt)
@@ -63,12 +63,12 @@ class ComponentFiles:
         self._write("service-account.key", issuing_key)
         accepted_keys = [key.encode() for key in settings.accepted_token_keys]
         self._write("accepted-service-account.keys", b"\n".join([issuing_key, *accepted_keys]))
+        server = f"https://{format_host_port(session.address, KUBERNETES_API_PORT)}"
         for name in ("kube-controller-manager", "kube-scheduler"):
             pair = ca.issue(f"system:{name}", [CLIENT_AUTH])
-            self._write(
-                f"{name}.kubeconfig",
-                json.dumps(_kubeconfig(session.address, settings.accepted_kubernetes_cas, pair)).encode(),
-            )
+            client = KeyPair(pair.crt.decode(), pair.key.decode())
+            kubeconfig = kubeconfig_of("local", server, settings.accepted_kubernetes_cas.decode(), client)
+            self._write(f"{name}.kubeconfig", kubeconfig.encode())
 
     def encrypt(self, configuration: str) -> None:
         """Write the API server's EncryptionConfiguration, if there is one."""
@@ -97,25 +97,6 @@ class ComponentFiles:
     def _write(self, name: str, data: bytes) -> None:
         (self._folder / name).touch(mode=0o600)
         (self._folder / name).write_bytes(data)
-
-
-def _kubeconfig(address: str, ca: bytes, pair: CertKeyPair) -> Mapping[str, object]:
-    def encode(data: bytes) -> str:
-        return base64.b64encode(data).decode()
-
-    server = {
-        "server": f"https://{format_host_port(address, KUBERNETES_API_PORT)}",
-        "certificate-authority-data": encode(ca),
-    }
-    user = {"client-certificate-data": encode(pair.crt), "client-key-data": encode(pair.key)}
-    return {
-        "apiVersion": "v1",
-        "kind": "Config",
-        "clusters": [{"name": "local", "cluster": server}],
-        "users": [{"name": "local", "user": user}],
-        "contexts": [{"name": "local", "context": {"cluster": "local", "user": "local"}}],
-        "current-context": "local",
-    }
 
 
 def custom_policy(settings: Settings) -> Document:

@@ -25,7 +25,6 @@ _REQUIRED_VARIABLES = {
 }
 _KUBE_PRISM = ("localhost", "7445")
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
-_MERGE = {"content-type": "application/merge-patch+json"}
 KubeletRequest: TypeAlias = Callable[..., Awaitable[Response | None]]
 """Sends a request to an API server with the kubelet's credentials: path, method, body."""
 
@@ -108,17 +107,14 @@ class CloudController:
 
     async def _request(self, path: str, method: str = "GET", body: object = None, tolerated: int = 200) -> Any:
         """Send a request as the service account. ``tolerated`` is one more status that is not an error."""
-        headers = {"authorization": f"Bearer {self._token}", **(_MERGE if method == "PATCH" else {})}
-        options: dict[str, Any] = {
-            "method": method,
-            "body": body,
-            "headers": headers,
-            "server_name": self._host.server_name(),
-        }
+        headers = {"authorization": f"Bearer {self._token}"}
+        options: dict[str, Any] = {"method": method, "body": body, "headers": headers}
         context = client_context(self._host.authority)
         for host, port in self._host.servers():
             try:
-                response = await send_request(host, port, context, path, **options)
+                response = await send_request(
+                    host, port, context, path, server_name=self._host.server_name(), **options
+                )
             except (OSError, TimeoutError):
                 continue
             if response.status not in (200, 201, tolerated):

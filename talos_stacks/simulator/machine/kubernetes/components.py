@@ -119,8 +119,7 @@ class ControlPlaneProcesses(ABC):
 
         ``content_type`` defaults to a merge patch for PATCH, and to JSON otherwise.
         """
-        default_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        headers = {"content-type": content_type or default_type}
+        headers = {"content-type": content_type} if content_type else {}
         self._client = self._client or Client(self.admin_tls())
         try:
             return await self._client.request(

@@ -1,7 +1,4 @@
-"""The real control plane components of a Talos node, and the objects that the node applies through them.
-
-Source: Talos v1.13.9 controllers/k8s/manifest_apply.go.
-"""
+"""The real control plane components of a Talos node, and the objects that the node applies through them."""
 
 import asyncio
 import contextlib
@@ -49,6 +46,7 @@ _COMPONENTS: Mapping[str, Callable[[BootContext, ComponentFiles], arguments.Argu
 }
 _PORTS = {"kube-controller-manager": 10257, "kube-scheduler": 10259}
 _PROBE = tls.insecure_context()
+_PROBE.set_alpn_protocols(["http/1.1"])
 _PROBE_TIMEOUT = 2.0  # real seconds
 _SECRETS = "/registry/secrets/"
 """Secrets are encrypted with a key from the machine secrets, which stay out of the lab. An API server that cannot
@@ -63,7 +61,7 @@ _ONCE_WITHOUT_UID = (
 
 
 class ManifestApplier:
-    """Applies the manifests once for each configuration of a machine."""
+    """Applies the manifests once for each configuration (Talos v1.13.9 controllers/k8s/manifest_apply.go)."""
 
     def __init__(self, session: BootContext, control_plane: ControlPlaneProcesses) -> None:
         self._session = session
@@ -157,13 +155,14 @@ async def _reconcile_blocking_pdbs(simulation: Simulation, control_plane: Contro
     """Create the pod and budget for machines with the fault, and delete them for others. The next call retries."""
     for machine in simulation.machines.values():
         has_fault = machine.fault(_FAULT)
-        if has_fault and machine.name not in simulation.blocked_by_pdb and await _create(machine, control_plane):
+        is_blocked = machine.name in simulation.blocked_by_pdb
+        if has_fault and not is_blocked and await _create_blocking_pdb(machine, control_plane):
             simulation.blocked_by_pdb.add(machine.name)
-        elif not has_fault and machine.name in simulation.blocked_by_pdb and await _delete(machine, control_plane):
+        elif not has_fault and is_blocked and await _delete_blocking_pdb(machine, control_plane):
             simulation.blocked_by_pdb.discard(machine.name)
 
 
-async def _create(machine: MachineView, control_plane: ControlPlaneProcesses) -> bool:
+async def _create_blocking_pdb(machine: MachineView, control_plane: ControlPlaneProcesses) -> bool:
     session, name = machine.session, _name(machine)
     if session is None or not session.kubelet.joined:
         return False
@@ -179,16 +178,13 @@ async def _create(machine: MachineView, control_plane: ControlPlaneProcesses) ->
     return all(response and response.status in _EXISTS for response in responses)
 
 
-async def _delete(machine: MachineView, control_plane: ControlPlaneProcesses) -> bool:
+async def _delete_blocking_pdb(machine: MachineView, control_plane: ControlPlaneProcesses) -> bool:
     responses = [await control_plane.call(f"{path}/{_name(machine)}", "DELETE") for path in (_BUDGETS, _PODS)]
     return all(response and response.status in _GONE for response in responses)
 
 
 def _name(machine: MachineView) -> str:
     return f"held-{machine.name}"
-
-
-_PROBE.set_alpn_protocols(["http/1.1"])
 
 
 class ControlPlane(ControlPlaneProcesses):
@@ -285,8 +281,7 @@ class ControlPlane(ControlPlaneProcesses):
 
     def _write_files(self) -> None:
         session, settings = self._session, self._session.settings
-        hosts = (session.hostname, session.address, settings.endpoint[0], *settings.api_sans, *settings.vips)
-        self._files.write(session, [host for host in dict.fromkeys(hosts) if host])
+        self._files.write(session)
         if settings.encryption and session.simulation.encrypts_at_rest:
             head = {"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration"}
             self._files.encrypt(json.dumps({**head, **settings.encryption}))

@@ -29,8 +29,6 @@ _SERVER = re.compile(r"server: \"?https://\[?([^\s\]]+)\]?:(\d+)")
 _SYNC_INTERVAL = 1.0  # real seconds between two syncs, because the API server runs in real time
 _HEARTBEAT_INTERVAL = 4.0
 """Real seconds between two status reports. Each one is a write to every etcd member."""
-_JSON = {"content-type": "application/json"}
-_MERGE = {"content-type": "application/strategic-merge-patch+json"}
 _SIGNER = "kubernetes.io/kube-apiserver-client-kubelet"
 _CSRS = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
@@ -229,7 +227,7 @@ class PodlessKubelet:
         }
         if self.joined and status == self._reported and time.monotonic() < self._report_at:
             return True
-        response = await self._request(f"{path}/status", "PATCH", {"status": status}, _MERGE)
+        response = await self._request(f"{path}/status", "PATCH", {"status": status})
         if response and response.status == 404:
             response = await self._request("/api/v1/nodes", "POST", node | {"status": status})
         if response is None or response.status not in (200, 201):
@@ -288,7 +286,7 @@ class PodlessKubelet:
             status = _running_status(pod, self._host.address)
         else:
             return
-        await self._request(f"{path}/status", "PATCH", {"status": status}, _MERGE)
+        await self._request(f"{path}/status", "PATCH", {"status": status})
 
     async def _renew_lease(self) -> None:
         if time.monotonic() < self._renew_at:
@@ -297,7 +295,7 @@ class PodlessKubelet:
         name = self._host.name
         spec = {"holderIdentity": name, "leaseDurationSeconds": 40}
         spec |= {"renewTime": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"}
-        response = await self._request(f"{_LEASES}/{name}", "PATCH", {"spec": spec}, _MERGE)
+        response = await self._request(f"{_LEASES}/{name}", "PATCH", {"spec": spec})
         if response and response.status == 404:
             lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": name}}
             await self._request(_LEASES, "POST", {**lease, "spec": spec})
@@ -314,7 +312,7 @@ class PodlessKubelet:
                 mirror = {}
             status = _running_status(pod, host.address) | pod.get("status", {})
             if _summary(mirror) != _summary({"status": status}):
-                await self._request(f"{_SYSTEM_PODS}/{name}/status", "PATCH", {"status": status}, _MERGE)
+                await self._request(f"{_SYSTEM_PODS}/{name}/status", "PATCH", {"status": status})
 
     async def _create_mirror(self, pod: dict[str, Any], name: str, *, replace: bool) -> bool:
         host = self._host
@@ -336,11 +334,10 @@ class PodlessKubelet:
         created = await self._request(_SYSTEM_PODS, "POST", mirror)
         return created is not None and created.status == 201
 
-    async def _request(
-        self, path: str, method: str = "GET", body: object = None, headers: dict[str, str] | None = None
-    ) -> Response | None:
+    async def _request(self, path: str, method: str = "GET", body: object = None) -> Response | None:
         assert self._client  # noqa: S101 - every caller has a token or a certificate
-        options: dict[str, Any] = {"method": method, "body": body, "headers": {**(headers or _JSON), **self._headers}}
+        patch_type = {"content-type": "application/strategic-merge-patch+json"} if method == "PATCH" else {}
+        options: dict[str, Any] = {"method": method, "body": body, "headers": patch_type | self._headers}
         for host, port in self._host.servers():
             with contextlib.suppress(OSError, TimeoutError):
                 return await self._client.request(host, port, path, server_name=self._host.server_name(), **options)

@@ -49,18 +49,13 @@ def bootstrap_manifests(session: BootContext) -> dict[str, list[dict[str, Any]]]
             "auth-extra-groups": "system:bootstrappers:nodes",
         },
     }
-    return {"00-kubelet-bootstrapping-token": [token]} | {
-        manifest: [
-            {
-                "apiVersion": f"{_RBAC}/v1",
-                "kind": "ClusterRoleBinding",
-                "metadata": {"name": name},
-                "subjects": [{"kind": "Group", "name": group, "apiGroup": _RBAC}],
-                "roleRef": {"kind": "ClusterRole", "name": role, "apiGroup": _RBAC},
-            }
-        ]
-        for manifest, (name, role, group) in _BINDINGS.items()
-    }
+    bindings = {manifest: [group_binding(*binding)] for manifest, binding in _BINDINGS.items()}
+    return {"00-kubelet-bootstrapping-token": [token], **bindings}
+
+
+def group_binding(name: str, role: str, group: str) -> Object:
+    """Return a ClusterRoleBinding for a group of users."""
+    return _binding(name, role, {"kind": "Group", "name": group, "apiGroup": _RBAC})
 
 
 def has_manifests(session: BootContext) -> bool:
@@ -86,7 +81,7 @@ def manifests(session: BootContext) -> dict[str, list[Object]]:
 
 def _proxy(image: str) -> Iterator[Object]:
     yield _object("v1", "ServiceAccount", "kube-proxy")
-    yield _binding("kube-proxy", "system:node-proxier", "kube-proxy")
+    yield _binding("kube-proxy", "system:node-proxier", _account("kube-proxy"))
     pod = {
         "containers": [{"name": "kube-proxy", "image": image}],
         "hostNetwork": True,
@@ -102,7 +97,7 @@ def _dns(session: BootContext) -> Iterator[Object]:
     yield _object("v1", "ServiceAccount", "coredns")
     rule = {"apiGroups": [""], "resources": ["endpoints", "services", "pods", "namespaces"], "verbs": ["list", "watch"]}
     yield _object(f"{_RBAC}/v1", "ClusterRole", "system:coredns", rules=[rule])
-    yield _binding("system:coredns", "system:coredns", "coredns")
+    yield _binding("system:coredns", "system:coredns", _account("coredns"))
     corefile = f".:53 {{\n    kubernetes {session.settings.dns_domain} in-addr.arpa ip6.arpa\n}}\n"
     yield _object("v1", "ConfigMap", "coredns", data={"Corefile": corefile})
     pod = {
@@ -141,10 +136,13 @@ def _service_account_definition() -> Object:
     return _object("apiextensions.k8s.io/v1", "CustomResourceDefinition", "serviceaccounts.talos.dev", spec=spec)
 
 
-def _binding(name: str, role: str, account: str) -> Object:
-    subject = {"kind": "ServiceAccount", "name": account, "namespace": _SYSTEM}
+def _binding(name: str, role: str, subject: Object) -> Object:
     reference = {"apiGroup": _RBAC, "kind": "ClusterRole", "name": role}
     return _object(f"{_RBAC}/v1", "ClusterRoleBinding", name, subjects=[subject], roleRef=reference)
+
+
+def _account(name: str) -> Object:
+    return {"kind": "ServiceAccount", "name": name, "namespace": _SYSTEM}
 
 
 def _object(version: str, kind: str, name: str, **content: Any) -> Object:

@@ -22,10 +22,9 @@ _AGES = ((timedelta(days=1), "d"), (timedelta(hours=1), "h"), (timedelta(minutes
 Object = dict[str, Any]
 
 _NAMESPACE = "kube-system"
-SECRETS = f"/api/v1/namespaces/{_NAMESPACE}/secrets/"
 
 
-def is_requested(headers: Mapping[str, str]) -> bool:
+def is_table_requested(headers: Mapping[str, str]) -> bool:
     """Return whether the client requests a Table."""
     return "as=Table" in headers.get("accept", "")
 
@@ -243,9 +242,9 @@ def _prefix(kind: Kind, namespace: str) -> str:
 class Tokens:
     """Creates and checks bootstrap tokens. Any access can raise EtcdError."""
 
-    def __init__(self, session: BootContext, objects: Objects | None = None) -> None:
+    def __init__(self, session: BootContext, objects: Objects) -> None:
         self._session = session
-        self._objects = objects or Objects(session)
+        self._objects = objects
 
     async def ensure_secret(self) -> None:
         """Create the Secret for the configured token if it is missing, as Talos does."""

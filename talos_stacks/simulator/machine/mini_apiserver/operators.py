@@ -8,9 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from talos_stacks.simulator.machine import workloads
 from talos_stacks.simulator.machine.http import Response, failure
 from talos_stacks.simulator.machine.storage import DISK_NAME, DiskChangeError, ReplicatedStorage
-from talos_stacks.simulator.machine.workloads import REPORT_INTERVAL, Object
-
-__all__ = ["KINDS", "REPORT_INTERVAL", "Operators"]
+from talos_stacks.simulator.machine.workloads import Object
 
 
 class Operators:

@@ -30,7 +30,7 @@ REVIEWS = (_RULES_REVIEW, "/apis/authentication.k8s.io/v1/selfsubjectreviews")
 _Rule = Mapping[str, Any]
 
 POD, BUDGET = Kind("v1", "Pod"), Kind("policy/v1", "PodDisruptionBudget")
-PATH = re.compile(
+WORKLOAD_PATH = re.compile(
     r"(?:/api|/apis/policy)/v1(?:/namespaces/([^/]+))?/(pods|poddisruptionbudgets)(?:/([^/]+)(/eviction)?)?"
 )
 
@@ -129,8 +129,8 @@ def _groups(request: Request) -> list[str]:
     return [*request.organizations, "system:authenticated"]
 
 
-def serve(operators: Operators, request: Request, path: re.Match[str]) -> Response:
-    """Answer a request for a match of ``PATH``."""
+def serve_workloads(operators: Operators, request: Request, path: re.Match[str]) -> Response:
+    """Answer a request for a match of ``WORKLOAD_PATH``."""
     namespace, plural, name, eviction = path.groups("")
     if request.method != ("POST" if eviction else "GET") or {"dryRun", "watch"} & request.query.keys():
         return failure(405, f"this {request.method} request is not simulated")
@@ -229,8 +229,8 @@ def _not_found(kind: Kind, name: str) -> Response:
     return failure(404, f'{kind.plural} "{name}" not found')
 
 
-def documents(kinds: Sequence[Kind]) -> dict[str, dict[str, Any]]:
-    """Return the documents by path. They list Nodes and ``kinds``."""
+def discovery_documents(kinds: Sequence[Kind]) -> dict[str, dict[str, Any]]:
+    """Return the discovery documents by path. They list Nodes and ``kinds``."""
     lists: dict[str, dict[str, Any]] = {}
     for kind in kinds:
         head = {"kind": "APIResourceList", "groupVersion": kind.api_version}

@@ -4,12 +4,12 @@ import asyncio
 import json
 import re
 from dataclasses import replace
-from typing import Any, Protocol
+from typing import Any
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_CRI
 from talos_stacks.clients.talos.machine_config import tag
 from talos_stacks.core.ports import KUBERNETES_API_PORT
-from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
+from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.machine import durations, pulls
 from talos_stacks.simulator.machine.context import BootContext
@@ -23,6 +23,7 @@ from talos_stacks.simulator.machine.mini_apiserver.objects import CONFIG_MAP, DA
 from talos_stacks.simulator.machine.mini_apiserver.rest import Target
 from talos_stacks.simulator.machine.pki import server_context
 from talos_stacks.simulator.machine.resources.kubernetes import API_SERVER, STATIC_PODS
+from talos_stacks.simulator.machine.services.endpoints import api_server_certificate
 from talos_stacks.simulator.machine.services.kubelet import node_ips
 from talos_stacks.simulator.machine.views import Container, Pod
 
@@ -49,75 +50,6 @@ _NOT_FOUND = failure(404, "the server could not find the requested resource")
 _GRACE = 5.0  # real seconds for in-flight requests to finish
 
 
-class _ApiServer(Protocol):
-    """The server that the kube-apiserver pod starts and stops."""
-
-    containers: dict[str, Container]
-
-    async def listen(self) -> None:
-        """Start serving."""
-
-    async def stop(self) -> None:
-        """Stop gracefully."""
-
-
-async def _run_pods(session: BootContext, api: _ApiServer) -> None:
-    """Run each pod that the kubelet has polled, and replace it when it changes, until canceled."""
-    await session.static_pods.start()
-    try:
-        async with asyncio.TaskGroup() as tasks:
-            for name in STATIC_PODS:
-                tasks.create_task(_supervise(session, api, name))
-    finally:
-        api.containers.clear()
-
-
-async def _supervise(session: BootContext, api: _ApiServer, name: str) -> None:
-    pods = session.static_pods
-    while True:
-        pod = pods.polled.get(name)
-        starting = session.spawn(_start(session, api, pod)) if pod else None
-        try:
-            await pods.replaced(name, pod)
-        finally:
-            if starting:
-                starting.cancel()
-        if name == API_SERVER:
-            session.record(JournalEvent.APISERVER_RESTART)
-            await api.stop()
-        api.containers.pop(name, None)
-
-
-async def _pull(session: BootContext, pod: Pod) -> None:
-    """Retry until the machine has the pod's image. Meanwhile, the pod has a status and no container."""
-    errors = session.static_pods.pull_errors
-    try:
-        while (NS_CRI, pod.image) not in session.machine.images:
-            try:
-                await pulls.pull_once(session, pod.image)
-                session.machine.images.add((NS_CRI, pod.image))
-            except pulls.PullError as error:
-                errors[pod.name] = str(error).replace("failed to pull image", "failed to pull and unpack image")
-                await session.clock.sleep(durations.PULL_BACKOFF, at_least=0.5)
-    finally:
-        errors.pop(pod.name, None)
-
-
-async def _start(session: BootContext, api: _ApiServer, pod: Pod) -> None:
-    await _pull(session, pod)
-    container = api.containers[pod.name] = Container(pod)
-    clock = session.clock
-    if error := flag_error(pod.name, tag(pod.image), pod.flags):
-        await clock.sleep(durations.FLAG_PARSING)
-        container.running, container.log = False, lambda: f"Error: {error}"
-        session.record(JournalEvent.COMPONENT_FAILED, component=pod.name)
-        return
-    await clock.sleep(durations.API_SERVER)
-    if pod.name == API_SERVER:
-        await api.listen()
-    container.ready = True
-
-
 class KubeApi:
     """The API server of one control plane node. It listens on the node's address and on the VIPs that the node holds.
 
@@ -136,8 +68,14 @@ class KubeApi:
         self.tokens = Tokens(session, self._objects)
 
     async def run(self) -> None:
-        """Run the static pods until canceled."""
-        await _run_pods(self._session, self)
+        """Run each pod that the kubelet has polled, and replace it when it changes, until canceled."""
+        await self._session.static_pods.start()
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                for name in STATIC_PODS:
+                    tasks.create_task(_supervise(self._session, self, name))
+        finally:
+            self.containers.clear()
 
     async def listen(self) -> None:
         """Start serving as soon as the address is free and the arguments are valid."""
@@ -193,23 +131,10 @@ class KubeApi:
             return False
 
     async def _listen(self, address: str) -> asyncio.Server | None:
-        settings = self._session.settings
-        names = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
-        hosts = dict.fromkeys(
-            (
-                *names,
-                self._session.hostname,
-                self._session.address,
-                settings.endpoint[0],
-                *settings.api_sans,
-                *settings.vips,
-            )
-        )
-        pair = settings.kubernetes_ca.issue("kube-apiserver", [SERVER_AUTH], hosts=[host for host in hosts if host])
+        pair = api_server_certificate(self._session)
         try:
-            return await self._http.listen(
-                address, KUBERNETES_API_PORT, server_context(pair, settings.accepted_kubernetes_cas)
-            )
+            context = server_context(pair, self._session.settings.accepted_kubernetes_cas)
+            return await self._http.listen(address, KUBERNETES_API_PORT, context)
         except OSError:
             return None
 
@@ -268,15 +193,17 @@ class KubeApi:
         """Return whether a request is for pods, budgets or DaemonSets, other than the control plane's mirror pods."""
         if request.query.get("labelSelector", "").startswith(("k8s-app", "tier=control-plane")):
             return False
-        return bool(rest.PATH.fullmatch(path) or path.endswith(DAEMON_SET.plural)) and self._objects.has_workloads
+        return (
+            bool(rest.WORKLOAD_PATH.fullmatch(path) or path.endswith(DAEMON_SET.plural)) and self._objects.has_workloads
+        )
 
     async def _serve_workloads(self, path: str, request: Request) -> Response:
-        match = rest.PATH.fullmatch(path)
+        match = rest.WORKLOAD_PATH.fullmatch(path)
         if match is None:
             return await self._serve_objects(path, request)
         if not await rest.is_admin(self._objects, request):
             return failure(403, f"User {request.name!r} cannot access {path}")
-        return rest.serve(self._objects.simulated, request, match)
+        return rest.serve_workloads(self._objects.simulated, request, match)
 
     async def _serve_objects(self, path: str, request: Request) -> Response:
         if path in rest.REVIEWS:
@@ -284,7 +211,7 @@ class KubeApi:
         if target := await Target.of(self._objects, path):
             return await target.serve(request)
         workloads = (rest.POD, rest.BUDGET) if self._objects.has_workloads else ()
-        document = rest.documents((*await self._objects.kinds(), *workloads)).get(path)
+        document = rest.discovery_documents((*await self._objects.kinds(), *workloads)).get(path)
         return Response.of(document) if document else _NOT_FOUND
 
     async def _read(self, path: str, request: Request) -> Response:
@@ -306,7 +233,7 @@ class KubeApi:
             node = await self.nodes.one(name)
             if request.method == "DELETE":
                 await self.nodes.delete(name)
-            if node and objects.is_requested(request.headers):
+            if node and objects.is_table_requested(request.headers):
                 return Response.of(objects.nodes_table([node]))
             return Response.of(node) if node else failure(404, f'nodes "{name}" not found')
         return _NOT_FOUND
@@ -318,7 +245,7 @@ class KubeApi:
         if path == _NODES and (error := rest.unsupported_query_error(request.query)):
             return failure(400, error)
         items = await self._items(path, request.query.get("labelSelector", ""))
-        if path == _NODES and objects.is_requested(request.headers):
+        if path == _NODES and objects.is_table_requested(request.headers):
             return Response.of(objects.nodes_table(items))
         metadata = {"resourceVersion": await self.nodes.revision()} if path == _NODES else {}
         return Response.of({"kind": _LISTS[path], "apiVersion": version, "metadata": metadata, "items": items})
@@ -344,6 +271,52 @@ class KubeApi:
         await self.nodes.put(name, json.loads(request.body))
         issued = self._session.settings.kubernetes_ca.issue(f"system:node:{name}", [CLIENT_AUTH])
         return Response.of({"certificate": issued.crt.decode()})  # replaces the certificate signing request flow
+
+
+async def _supervise(session: BootContext, api: KubeApi, name: str) -> None:
+    pods = session.static_pods
+    while True:
+        pod = pods.polled.get(name)
+        starting = session.spawn(_start(session, api, pod)) if pod else None
+        try:
+            await pods.replaced(name, pod)
+        finally:
+            if starting:
+                starting.cancel()
+        if name == API_SERVER:
+            session.record(JournalEvent.APISERVER_RESTART)
+            await api.stop()
+        api.containers.pop(name, None)
+
+
+async def _pull(session: BootContext, pod: Pod) -> None:
+    """Retry until the machine has the pod's image. Meanwhile, the pod has a status and no container."""
+    errors = session.static_pods.pull_errors
+    try:
+        while (NS_CRI, pod.image) not in session.machine.images:
+            try:
+                await pulls.pull_once(session, pod.image)
+                session.machine.images.add((NS_CRI, pod.image))
+            except pulls.PullError as error:
+                errors[pod.name] = str(error).replace("failed to pull image", "failed to pull and unpack image")
+                await session.clock.sleep(durations.PULL_BACKOFF, at_least=0.5)
+    finally:
+        errors.pop(pod.name, None)
+
+
+async def _start(session: BootContext, api: KubeApi, pod: Pod) -> None:
+    await _pull(session, pod)
+    container = api.containers[pod.name] = Container(pod)
+    clock = session.clock
+    if error := flag_error(pod.name, tag(pod.image), pod.flags):
+        await clock.sleep(durations.FLAG_PARSING)
+        container.running, container.log = False, lambda: f"Error: {error}"
+        session.record(JournalEvent.COMPONENT_FAILED, component=pod.name)
+        return
+    await clock.sleep(durations.API_SERVER)
+    if pod.name == API_SERVER:
+        await api.listen()
+    container.ready = True
 
 
 def _has_valid_arguments(session: BootContext) -> bool:

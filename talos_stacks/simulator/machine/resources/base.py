@@ -10,7 +10,6 @@ from google.protobuf.message import Message
 
 from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec, UnattendedInstallStatusSpec
 from talos_stacks.simulator.machine.services.status import ServiceContext
-from talos_stacks.simulator.machine.views import UserPodsView
 from talos_stacks.simulator.machine.volume_manager import VolumeManager
 
 Value = int | str | bytes
@@ -24,10 +23,6 @@ class ResourceContext(ServiceContext, Protocol):
     links: dict[str, LinkStatusSpec]
     volumes: VolumeManager
     install_status: UnattendedInstallStatusSpec
-
-    @property
-    def user_pods(self) -> UserPodsView:
-        """The static pods from ``machine.pods``."""
 
 
 @dataclass(frozen=True)

@@ -8,18 +8,13 @@ from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.simulator.machine import releases, system_disk
 from talos_stacks.simulator.machine.context import time_servers
 from talos_stacks.simulator.machine.links import KernelNetwork
-from talos_stacks.simulator.machine.partitions import SYSTEM_VOLUMES, UNATTENDED
+from talos_stacks.simulator.machine.partitions import UNATTENDED
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
 
 _FORMATS_WITH_UUID = frozenset(("xfs", "ext4", "btrfs", "luks", "swap", "gpt"))
 """Source: the probers in blkid/internal/filesystems of siderolabs/go-blockdevice v2.0.32."""
 
 _CORES = 2
-
-
-def _locations(session: ResourceContext) -> dict[str, str]:
-    """Return the block device of each system volume by label. A volume that is a directory has an empty one."""
-    return {name: status.location for name, status in session.volumes.statuses.items() if name in SYSTEM_VOLUMES}
 
 
 def _id(path: str) -> str:
@@ -93,15 +88,12 @@ _DISK_COLUMNS = (
 )
 _DISCOVERED_COLUMNS = (("Discovered", "{.name}"), ("PartitionLabel", "{.partition_label}"))
 _VOLUME_COLUMNS = (("Phase", "{.phase}"), ("Location", "{.location}"))
-_VOLUME_STATUS = ResourceType(
-    "VolumeStatuses.block.talos.dev", "runtime", (), _volume_statuses, columns=_VOLUME_COLUMNS
-)
 BLOCK = (
     ResourceType("Disks.block.talos.dev", "runtime", (), _disks, columns=_DISK_COLUMNS),
     ResourceType("SystemDisks.block.talos.dev", "runtime", (), _system_disk, columns=(("Disk", "{.diskID}"),)),
     ResourceType("DiscoveredVolumes.block.talos.dev", "runtime", (), _discovered_volumes, columns=_DISCOVERED_COLUMNS),
     ResourceType("BlockDevices.block.talos.dev", "runtime", (), _devices),
-    _VOLUME_STATUS,
+    ResourceType("VolumeStatuses.block.talos.dev", "runtime", (), _volume_statuses, columns=_VOLUME_COLUMNS),
     ResourceType("UnattendedInstallStatuses.runtime.talos.dev", "runtime", (), _install_status, since=14),
 )
 

@@ -241,17 +241,8 @@ COMPONENTS = {
 CONFIG_FILES = (
     _control_plane_kind("AdmissionControlConfigs", _config_file("admission-control", "admissionControl")),
     _control_plane_kind("AuditPolicyConfigs", _config_file("audit-policy", "auditPolicy"), sensitive=True),
-    _control_plane_kind(
-        "AuthorizationConfigs",
-        _config_file("authorization", "authorizationConfig"),
-        sensitive=True,
-    ),
-    _control_plane_kind(
-        "AuthenticationConfigs",
-        _authentication_config,
-        sensitive=True,
-        since=releases.FINAL_CONFIGS,
-    ),
+    _control_plane_kind("AuthorizationConfigs", _config_file("authorization", "authorizationConfig"), sensitive=True),
+    _control_plane_kind("AuthenticationConfigs", _authentication_config, sensitive=True, since=releases.FINAL_CONFIGS),
 )
 ROOT_SECRETS = ResourceType("KubernetesRootSecrets.secrets.talos.dev", "secrets", (), _root_secrets, sensitive=True)
 ISSUED_SECRETS = ResourceType("KubernetesSecrets.secrets.talos.dev", "secrets", (), _issued_secrets, sensitive=True)

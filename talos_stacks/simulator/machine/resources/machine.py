@@ -4,7 +4,6 @@ import json
 from collections.abc import Iterator
 
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
-from talos_stacks.clients.talos.gen.resources_pb2 import EtcdSpecSpec
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.image_factory.images import extensions_in
 from talos_stacks.simulator.machine.context import is_synchronized
@@ -14,14 +13,13 @@ from talos_stacks.simulator.machine.resources.base import Item, ResourceContext,
 from talos_stacks.simulator.machine.resources.hardware import BLOCK, NETWORK, SYSTEM
 from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
 from talos_stacks.simulator.machine.services import status
-from talos_stacks.simulator.machine.services.status import services
 
 _MACHINE_TYPES = {"controlplane": specs.CONTROL_PLANE, "worker": specs.WORKER}
 
 
 def _services(session: ResourceContext) -> Iterator[Item]:
     """Yield the running services. The resource of a stopped service is deleted until it starts again."""
-    for service in services(session):
+    for service in status.services(session):
         if service.state == "Running":
             unknown = service.healthy is None
             yaml_spec = {"running": True, "healthy": bool(service.healthy), "unknown": unknown}
@@ -38,7 +36,7 @@ def _etcd_member(session: ResourceContext) -> Iterator[Item]:
 
 def _etcd_spec(session: ResourceContext) -> Iterator[Item]:
     if session.settings.is_control_plane:
-        yield Item.of("etcd", EtcdSpecSpec(image=etcd_image(session)))
+        yield Item.of("etcd", specs.EtcdSpecSpec(image=etcd_image(session)))
 
 
 def _cmdline(session: ResourceContext) -> Iterator[Item]:
@@ -52,16 +50,6 @@ def _vips(session: ResourceContext) -> Iterator[Item]:
         if vip.held:
             address = f"{vip.ip}/{128 if ':' in vip.ip else 32}"
             yield Item(f"vip/eth0/eth0/{address}", base.message((2, "eth0")), json.dumps({"address": address}))
-
-
-_SERVICE_COLUMNS = (("Running", "{.running}"), ("Healthy", "{.healthy}"), ("Health Unknown", "{.unknown}"))
-SERVICES: tuple[ResourceType, ...] = (
-    ResourceType("Services.v1alpha1.talos.dev", "runtime", ("svc",), _services, columns=_SERVICE_COLUMNS),
-    ResourceType("EtcdMembers.etcd.talos.dev", "etcd", (), _etcd_member, columns=(("Member ID", "{.memberID}"),)),
-    ResourceType("EtcdSpecs.etcd.talos.dev", "etcd", (), _etcd_spec),
-    ResourceType("KernelCmdlines.runtime.talos.dev", "runtime", ("cmdline",), _cmdline),
-    ResourceType("AddressSpecs.net.talos.dev", "network-config", (), _vips),
-)
 
 
 def _machine_config(session: ResourceContext) -> Iterator[Item]:
@@ -109,7 +97,7 @@ def _version(session: ResourceContext) -> Iterator[Item]:
 
 def _cluster_info(session: ResourceContext) -> Iterator[Item]:
     """Talos copies both values from the active config (controllers/cluster/info.go)."""
-    if session.configured and session.settings.complete:
+    if session.configured:
         settings = session.settings
         spec = specs.InfoSpec(cluster_id=str(settings.cluster.get("id") or ""), cluster_name=settings.cluster_name)
         yaml_spec = {"clusterId": spec.cluster_id, "clusterName": spec.cluster_name}
@@ -169,6 +157,7 @@ def _boot_id(session: ResourceContext) -> Iterator[Item]:
     yield Item("boot-id", base.message((1, session.boot_id)), json.dumps({"bootID": session.boot_id}))
 
 
+_SERVICE_COLUMNS = (("Running", "{.running}"), ("Healthy", "{.healthy}"), ("Health Unknown", "{.unknown}"))
 _STATUS_COLUMNS = (("Stage", "{.stage}"), ("Ready", "{.status.ready}"))
 _EXTENSION_COLUMNS = (("Name", "{.metadata.name}"), ("Version", "{.metadata.version}"))
 _MEMBER_COLUMNS = (
@@ -193,6 +182,10 @@ RESOURCE_TYPES: tuple[ResourceType, ...] = (
     *SYSTEM,
     *BLOCK,
     *NETWORK,
-    *SERVICES,
+    ResourceType("Services.v1alpha1.talos.dev", "runtime", ("svc",), _services, columns=_SERVICE_COLUMNS),
+    ResourceType("EtcdMembers.etcd.talos.dev", "etcd", (), _etcd_member, columns=(("Member ID", "{.memberID}"),)),
+    ResourceType("EtcdSpecs.etcd.talos.dev", "etcd", (), _etcd_spec),
+    ResourceType("KernelCmdlines.runtime.talos.dev", "runtime", ("cmdline",), _cmdline),
+    ResourceType("AddressSpecs.net.talos.dev", "network-config", (), _vips),
     *KUBERNETES,
 )

@@ -1,15 +1,24 @@
-"""Find a cluster's API servers as Talos does: by querying the cluster with a certificate that it issues itself."""
+"""The certificates of a node's API server and admin client, and how Talos finds the cluster's API servers."""
 
 import asyncio
 import contextlib
 import ssl
 
-from talos_stacks.machinery.pki import CLIENT_AUTH
+from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.machine.http import send_request
-from talos_stacks.simulator.machine.pki import client_context
+from talos_stacks.simulator.machine.pki import CertKeyPair, client_context
 from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.views import NodeView
 
 _SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
+_SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1")
+
+
+def api_server_certificate(node: NodeView) -> CertKeyPair:
+    """Issue the serving certificate of a control plane node's API server."""
+    settings = node.settings
+    hosts = (*_SERVICE_NAMES, node.hostname, node.address, settings.endpoint[0], *settings.api_sans, *settings.vips)
+    return settings.kubernetes_ca.issue("kube-apiserver", [SERVER_AUTH], hosts=[*filter(None, dict.fromkeys(hosts))])
 
 
 def admin_tls(settings: Settings) -> ssl.SSLContext:

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import time
 from collections.abc import Sequence
-from ipaddress import ip_address, ip_network
 
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import links, pulls
@@ -14,14 +13,9 @@ from talos_stacks.simulator.machine.flags import extra_flags
 from talos_stacks.simulator.machine.http import Client
 from talos_stacks.simulator.machine.mini_apiserver import nodes
 from talos_stacks.simulator.machine.pki import client_context
+from talos_stacks.simulator.machine.services import etcd_member
 from talos_stacks.simulator.machine.services.endpoints import api_servers
-from talos_stacks.simulator.machine.services.etcd_member import (
-    EtcdProcess,
-    MembershipRecorder,
-    initial_cluster,
-    join,
-    peer_url,
-)
+from talos_stacks.simulator.machine.services.etcd_member import EtcdProcess, MembershipRecorder, peer_url
 
 # Talos's intervals and timeouts, in simulated seconds. The real etcd is polled at most every _POLL real seconds.
 _JOIN_INTERVAL = 3.0
@@ -59,7 +53,7 @@ class Etcd:
         self._learner = 0
         self._address = session.address  # etcd listens only on the address that the machine had at its start
         self._advertised: list[str] = []
-        self._membership = MembershipRecorder(self._machine, self._simulation.members, session.settings.etcd_ca)
+        self._membership = MembershipRecorder(self._machine, session.settings.etcd_ca)
 
     @property
     def member(self) -> int:
@@ -73,16 +67,12 @@ class Etcd:
 
     def local(self) -> EtcdClient:
         """Return a client for this member. Raises EtcdError if the service has not started."""
-        return self._client_for([self._address])
+        return self.at([self._address])
 
     def cluster(self) -> EtcdClient:
         """Return a client for the running members on all control plane nodes, this one first."""
         others = [host for host in self._peer_hosts() if host != self._session.address]
-        return self._client_for([self._address, *others] if self.process.alive else others)
-
-    def at(self, hosts: Sequence[str]) -> EtcdClient:
-        """Return a client that tries these hosts in order."""
-        return self._client_for(hosts)
+        return self.at([self._address, *others] if self.process.alive else others)
 
     @property
     def bootstrapping(self) -> bool:
@@ -207,7 +197,8 @@ class Etcd:
             hosts += [host for host in await api_servers(self._session.settings) if host != self._session.address]
         return self._reachable(hosts)
 
-    def _client_for(self, hosts: Sequence[str]) -> EtcdClient:
+    def at(self, hosts: Sequence[str]) -> EtcdClient:
+        """Return a client that tries these hosts in order."""
         if not self._http or not hosts:
             raise EtcdUnreachableError("etcd does not run")
         return EtcdClient(hosts, self._http)
@@ -260,11 +251,11 @@ class Etcd:
 
     async def _join(self) -> dict[str, str]:
         name, url = self._session.hostname, peer_url(self._session.address)
-        client = self._client_for(await self._candidate_hosts())
-        self._learner = await join(client, name, url, self._membership.record_left)
+        client = self.at(await self._candidate_hosts())
+        self._learner = await etcd_member.join(client, name, url, self._membership.record_left)
         self._membership.set_member_id(self._learner)
         self._machine.record(JournalEvent.ETCD_MEMBER_ADDED, member=f"{self._learner:016x}", learner=True)
-        return await initial_cluster(client, name, self._learner)
+        return await etcd_member.initial_cluster(client, name, self._learner)
 
     async def _promote(self) -> None:
         clock = self._session.clock
@@ -274,7 +265,7 @@ class Etcd:
             behind = self._machine.fault("etcd-behind")
             for host in await self._candidate_hosts() if self._learner and not behind else ():
                 with contextlib.suppress(EtcdError):
-                    await self._client_for([host]).promote(self._learner)
+                    await self.at([host]).promote(self._learner)
                     self._learner = 0
                     self._membership.record_up()
                     self._machine.record(JournalEvent.ETCD_VOTING, cluster=self._membership.cluster)
@@ -331,15 +322,7 @@ def _advertised_addresses(session: BootContext) -> list[str]:
     if not subnets:
         return [session.address]
     candidates = dict.fromkeys((session.address, *links.loopback_addresses(session.settings.documents)))
-    selected: list[str] = []
-    for subnet in subnets:
-        network = ip_network(subnet.removeprefix("!"), strict=False)
-        matching = [address for address in candidates if ip_address(address) in network]
-        if subnet.startswith("!"):
-            selected = [address for address in selected if address not in matching]
-        else:
-            selected += [address for address in matching if address not in selected]
-    return selected
+    return links.select_addresses(candidates, subnets)
 
 
 def _has_address(session: BootContext, address: str) -> bool:

@@ -4,12 +4,12 @@ import asyncio
 import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Protocol, Unpack
 
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
-from talos_stacks.simulator.journal import Details, JournalEvent
+from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine.child import ChildProcess
+from talos_stacks.simulator.machine.environment import PoweredMachine
 from talos_stacks.simulator.machine.etcd_client import CLIENT_PORT, PEER_PORT, EtcdClient, EtcdError
 from talos_stacks.simulator.machine.pki import CertificateAuthority, CertKeyPair
 
@@ -161,25 +161,12 @@ async def initial_cluster(client: EtcdClient, name: str, learner: int) -> dict[s
     return {"initial-cluster": ",".join(urls), "initial-cluster-state": "existing"}
 
 
-class Host(Protocol):
-    """The machine that runs the member. ``member`` is the ID in its etcd data, or 0 without data."""
-
-    member: int
-
-    @property
-    def name(self) -> str:
-        """The machine's name in the lab."""
-
-    def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
-        """Write to the journal."""
-
-
 class MembershipRecorder:
-    """Records each change of a member's state once. ``members`` maps member IDs to machine names for the whole lab."""
+    """Records each change of a member's state once."""
 
-    def __init__(self, host: Host, members: dict[int, str], authority: CertificateAuthority) -> None:
+    def __init__(self, host: PoweredMachine, authority: CertificateAuthority) -> None:
         """The member starts as down. ``authority`` is the etcd CA, which identifies the cluster."""
-        self._host, self._members = host, members
+        self._host, self._members = host, host.simulation.members
         self.cluster = f"etcd-{authority.fingerprint[:16]}"
         self._up = self._healthy = False
 

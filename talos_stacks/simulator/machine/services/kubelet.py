@@ -1,7 +1,4 @@
-"""The simulated kubelet for the mini API server, and the Node that a Talos machine registers.
-
-Source: controllers/k8s/node_apply.go and node_taint_spec.go of Talos v1.13.9 and v1.14.
-"""
+"""The simulated kubelet for the mini API server, and the Node that a Talos machine registers."""
 
 import asyncio
 import contextlib
@@ -14,7 +11,7 @@ from typing import Any
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import drain, durations, releases
+from talos_stacks.simulator.machine import drain, durations, links, releases
 from talos_stacks.simulator.machine.context import BootContext, can_reach, has_route
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.http import Response, send_request
@@ -61,7 +58,10 @@ async def apply_node(session: BootContext) -> None:
 
 
 def node_patch(node: Mapping[str, Any], settings: Settings) -> dict[str, Any] | None:
-    """Return Talos's update as a merge patch, or None if NodeRestriction rejects it, which it does as a whole."""
+    """Return Talos's update as a merge patch, or None if NodeRestriction rejects it, which it does as a whole.
+
+    Source: controllers/k8s/node_apply.go and node_taint_spec.go of Talos v1.13.9 and v1.14.
+    """
     metadata = node["metadata"]
     taints = {taint["key"]: taint for taint in node["spec"].get("taints") or ()}
     current = {"labels": metadata.get("labels", {}), "annotations": metadata.get("annotations", {}), "taints": taints}
@@ -198,22 +198,14 @@ def node(session: BootContext) -> dict[str, Any]:
 def node_ips(session: BootContext) -> list[str]:
     """Return the node IPs that Talos chooses: the first address of each family, in the order of ``validSubnets``.
 
-    The default order is that of the service CIDRs. An exclusion (``!``) applies only to the subnets before it.
+    The default order is that of the service CIDRs.
     """
     valid_subnets = section(section(session.settings.machine.get("kubelet")).get("nodeIP")).get("validSubnets")
     addresses = sorted(map(ipaddress.ip_address, session.addresses), key=lambda ip: (ip.version, int(ip)))
-    candidates: list[ipaddress.IPv4Address | ipaddress.IPv6Address] = []
-    for subnet in valid_subnets or [
-        "::/0" if ":" in cidr else "0.0.0.0/0" for cidr in session.settings.service_subnets
-    ]:
-        network = ipaddress.ip_network(subnet.removeprefix("!"), strict=False)
-        if subnet.startswith("!"):
-            candidates = [ip for ip in candidates if ip not in network]
-        else:
-            candidates += [ip for ip in addresses if ip in network and ip not in candidates]
-    by_family: dict[int, str] = {}
-    for ip in candidates:
-        by_family.setdefault(ip.version, str(ip))
+    subnets = valid_subnets or ["::/0" if ":" in cidr else "0.0.0.0/0" for cidr in session.settings.service_subnets]
+    by_family: dict[bool, str] = {}
+    for ip in links.select_addresses([str(address) for address in addresses], subnets):
+        by_family.setdefault(":" in ip, ip)
     return list(by_family.values())
 
 

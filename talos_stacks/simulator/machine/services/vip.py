@@ -44,7 +44,7 @@ class VipElection:
 
     async def resign(self) -> None:
         """Leave the election and revoke the lease, so that another node takes the VIP immediately."""
-        self.stop()
+        self._stopped = True
         await self._revoke_lease()
 
     async def _revoke_lease(self) -> None:
@@ -60,10 +60,6 @@ class VipElection:
             self._rounds_to_skip = _STEP_DOWN_ROUNDS
             self.drop()
             self._session.spawn(self._revoke_lease())
-
-    def stop(self) -> None:
-        """Stop campaigning."""
-        self._stopped = True
 
     def drop(self) -> None:
         """Stop serving the VIP on this node."""
