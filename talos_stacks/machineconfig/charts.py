@@ -105,11 +105,9 @@ def check_skipped_hooks(topology: Topology, name: str, stored: str) -> Iterator[
 
 def check_stale(topology: Topology, name: str, stored: str | None) -> Iterator[Finding]:
     """Report why a chart must be rendered again. ``stored`` is the text of its file, or None if there is no file."""
-    file, path, hint = (
-        project_path(chart_path(topology, name)),
-        ("manifests", "charts", name),
-        f"run `{UPDATE_COMMAND}`",
-    )
+    file = project_path(chart_path(topology, name))
+    path = ("manifests", "charts", name)
+    hint = f"run `{UPDATE_COMMAND}`"
     if stored is None:
         yield Finding(Location(path=path), f"is not rendered: {file} does not exist", hint)
         return

@@ -4,12 +4,12 @@ The keys are those of cilium-configmap.yaml in Cilium's chart, from 1.13 to 1.20
 Rules" in Cilium's system requirements. A value that is missing or unreadable, such as a secret, counts as the default.
 """
 
-import contextlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Network, IPv6Network, ip_network
+from ipaddress import IPv4Network, IPv6Network
 from typing import Any, Literal
 
+from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machinery.values import get
 
 CONFIG_MAP = "cilium-config"
@@ -182,11 +182,7 @@ class CiliumSettings:
         return int(digits) if is_number and 0 < int(digits) <= _LAST_PORT else None
 
     def _networks(self, key: str) -> list[Network]:
-        networks = []
-        for text in self._text(key).replace(",", " ").split():
-            with contextlib.suppress(ValueError):
-                networks.append(ip_network(text, strict=False))
-        return networks
+        return [network for text in self._text(key).replace(",", " ").split() if (network := parse_network(text))]
 
 
 def is_within(network: Network, others: Iterable[Network]) -> bool:

@@ -104,7 +104,6 @@ def _reordered_documents(old: Documents, new: Documents) -> Iterator[Change]:
 
 
 def _in_display_order(changes: Sequence[Change]) -> tuple[Change, ...]:
-    """Sort changes as `compare` does."""
     return tuple(sorted(changes, key=_sort_key))
 
 

@@ -46,7 +46,7 @@ from talos_stacks.machinery.generate import generate_sections
 from talos_stacks.machinery.structure import Scalar, Type
 from talos_stacks.machinery.yaml.load import ScalarNode, load
 from talos_stacks.machinery.yaml.spans import read_spans
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Node, Topology, Version
 from talos_stacks.topology.platforms import validation_mode
 
 _COMPONENTS = ("apiServer", "controllerManager", "scheduler", "proxy")
@@ -217,6 +217,11 @@ class FinalConfig:
         )
 
     @cached_property
+    def talos(self) -> Version:
+        """The node's Talos version."""
+        return self.topology.talos_of(self.node)
+
+    @cached_property
     def facts(self) -> NodeFacts:
         """The values that the topology implies for the node."""
         return NodeFacts(self.topology, self.node)
@@ -325,11 +330,9 @@ class FinalConfig:
         )
 
 
-def build_final_config(
-    topology: Topology, node: Node, patches: Iterable[Patch], *, lenient: bool = False
-) -> FinalConfig | Finding:
+def build_final_config(topology: Topology, node: Node, patches: Iterable[Patch]) -> FinalConfig | Finding:
     """Return the result of ``build_shared_config``, with documents that the caller may modify."""
-    final = build_shared_config(topology, node, patches, lenient=lenient)
+    final = build_shared_config(topology, node, patches)
     if not isinstance(final, FinalConfig):
         return final
     documents = tuple(document.copy() for document in final.configuration.documents)

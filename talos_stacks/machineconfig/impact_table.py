@@ -8,6 +8,7 @@ The table has the impact of setting a key. ``impact`` knows where changing or re
 from collections.abc import Mapping
 from enum import Enum
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
 from talos_stacks.machinery.fields import MAPPINGS_BY_KIND
 from talos_stacks.machinery.releases.talos_features import never_reboots_to_apply, registers_worker_taints
@@ -238,7 +239,7 @@ def _lookup(table: _Table, setting: Path) -> Impact | None:
 
 def _impact_of_section(section: Path) -> Impact:
     """Return the impact of an empty map or document. It sets nothing, so it has the least impact of its settings."""
-    impacts = [impact for setting, impact in _ALL.items() if setting[: len(section)] == section]
+    impacts = [impact for setting, impact in _ALL.items() if is_within(setting, section)]
     if len(section) == 1 and section[0] in DOCUMENTS:
         mappings = MAPPINGS_BY_KIND.get(str(section[0]), ())
         impacts += [_lookup(_ALL, mapping.field) or Impact.UNKNOWN for mapping in mappings]

@@ -82,15 +82,9 @@ def check_folder(root: Path, folder: str) -> Iterator[Finding]:
 
 def check_root(root: Path) -> Iterator[Finding]:
     """Report folders that are not a layer, and files outside of the layers."""
-    subfolders = {
-        "": _TOP_FOLDERS,
-        "role": None,
-        "platform": tuple(PLATFORMS),
-        "zone": None,
-        "stack": None,
-        "node": None,
-    }
-    for folder, known in subfolders.items():
+    fixed_names = {"": _TOP_FOLDERS, "platform": tuple(PLATFORMS)}
+    for folder in ("", "role", "platform", "zone", "stack", "node"):
+        known = fixed_names.get(folder)
         for path in _entries(root / folder):
             location = _location(root, path)
             if error := _access_error(root, path):

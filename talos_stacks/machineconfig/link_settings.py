@@ -3,9 +3,10 @@
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from ipaddress import IPv4Interface, IPv6Interface, ip_interface
+from ipaddress import IPv4Interface, IPv6Interface
 from typing import Any
 
+from talos_stacks.machineconfig.addresses import parse_interface
 from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Node
 from talos_stacks.topology.links import Addressed, Bond, OtherLink, SelectedPort, vlan_name
@@ -123,13 +124,7 @@ def _routes(link: Mapping[str, Any], key: str) -> Iterator[tuple[str, str]]:
 
 
 def _parse_addresses(*texts: object) -> tuple[IPv4Interface | IPv6Interface, ...]:
-    addresses = []
-    for text in filter(None, texts):
-        try:
-            addresses.append(ip_interface(str(text)))
-        except ValueError:  # a secret, or an error that Talos's validation reports
-            continue
-    return tuple(addresses)
+    return tuple(address for text in texts if text and (address := parse_interface(text)))
 
 
 def _gateways(link: Mapping[str, Any], destination: str) -> tuple[str, ...]:

@@ -84,7 +84,7 @@ class ConfigPath:
 
     def contains(self, other: "ConfigPath") -> bool:
         """Return whether another location of the same config is this one, or is inside it."""
-        return other.title == self.title and other.keys[: len(self.keys)] == self.keys
+        return other.title == self.title and is_within(other.keys, self.keys)
 
 
 def kind_of(title: str) -> str:

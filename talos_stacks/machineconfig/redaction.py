@@ -240,7 +240,7 @@ class _LiveClassifier:
         self._secret = secret
         self._secret_parents = {(title, path[:length]) for title, path in secret for length in range(len(path) + 1)}
         self._desired_strings = {value for _, _, value in everything if isinstance(value, str)}
-        self._secret_paths = {
+        self._desired_paths = {
             (title, without_indexes(path[:depth])) for title, path, _ in everything for depth in range(len(path) + 1)
         }
         self._kinds = {kind_of(title) for title, values in ours.items() if isinstance(values, Redacted)}
@@ -248,10 +248,10 @@ class _LiveClassifier:
     def classify(self, title: str, path: Path, value: Any) -> tuple[DocumentPath, bool] | None:
         """Return the path to redact and whether it is known to be secret, or None if the value may be shown."""
         kind, _, name = title.partition("/")
-        if (title, ()) not in self._secret_paths and (kind in self._kinds or self._matches_secret.is_in(name)):
+        if (title, ()) not in self._desired_paths and (kind in self._kinds or self._matches_secret.is_in(name)):
             return (title, ()), True
         for depth, part in enumerate(path):
-            is_new = isinstance(part, str) and (title, without_indexes(path[: depth + 1])) not in self._secret_paths
+            is_new = isinstance(part, str) and (title, without_indexes(path[: depth + 1])) not in self._desired_paths
             if is_new and self._matches_secret.is_in(str(part)):  # the key itself is a secret, so redact the whole map
                 return (title, path[:depth]), True
         if self._overlaps_a_secret(title, without_indexes(path)) or is_hidden(title, path, value):

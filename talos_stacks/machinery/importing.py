@@ -1,7 +1,6 @@
 """Import existing cluster secrets: validate them, and convert them to the format that Talos reads."""
 
 import base64
-import binascii
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -245,7 +244,7 @@ _MIGRATION_HINT = (
 def _has_secret_length(text: str) -> bool:
     try:
         return len(base64.b64decode(text, validate=True)) == _SECRET_LENGTH
-    except (binascii.Error, ValueError):
+    except ValueError:
         return False
 
 

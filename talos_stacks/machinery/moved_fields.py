@@ -1,6 +1,6 @@
 """The one table of the v1alpha1 fields that documents replace. Covers Talos 1.10 to 1.14.
 
-``field_view`` reads documents as fields with it, the checks take their hints from it, and a raise of the contract
+``fields`` reads documents as fields with it, the checks take their hints from it, and a raise of the contract
 converts patches by it. Source: the bridges in Talos v1.14.1, pkg/machinery/config/types/v1alpha1.
 """
 

@@ -1,7 +1,6 @@
 """The scalar types of a machine config, each with its parser, zero value and serialization."""
 
 import base64
-import binascii
 import re
 from collections.abc import Callable
 from contextlib import suppress
@@ -137,7 +136,7 @@ def _read_base64(node: ScalarNode) -> str:
     text = re.sub(r"[\r\n]", "", text_of(node))
     try:
         return base64.b64encode(base64.b64decode(text, validate=True)).decode()
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise ValueError("base64") from None
 
 

@@ -5,7 +5,6 @@ All forms are the same tree of strings, and differ only in how the keys are spel
 """
 
 import base64
-import binascii
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
@@ -186,6 +185,6 @@ def _read_pem(document: Any, path: tuple[str, ...], problems: list[ConfigProblem
     value = _read_string(document, path, problems)
     try:
         return base64.b64decode("".join(value.split()), validate=True).decode("ascii")
-    except (binascii.Error, ValueError):
+    except ValueError:
         problems.append(ConfigProblem(f"{'.'.join(path)} is not base64-encoded PEM", path))
         return ""

@@ -18,7 +18,7 @@ from pydantic_core import CoreSchema
 
 from talos_stacks.topology.model import Model, reject
 from talos_stacks.topology.role import Role, RoleName
-from talos_stacks.topology.types import Flag, Https, Name, Text, distinct, matching, secret_name, typed
+from talos_stacks.topology.types import Flag, Https, Name, Text, distinct, secret_name, with_pattern
 
 _IDENTIFYING = ("bus_path", "serial", "wwid", "uuid", "path")
 _SELECTOR_HINT = "add busPath, serial or wwid, as shown by talosctl get disks"
@@ -122,7 +122,7 @@ def _validate_name_length(name: str) -> str:
 
 
 VolumeName = Annotated[Name, AfterValidator(_validate_name_length)]
-Size = Annotated[str, *typed(matching(_SIZE, "a valid size", "use an integer and a unit, such as 100GiB"), "", _SIZE)]
+Size = Annotated[str, *with_pattern(_SIZE, "a valid size", "use an integer and a unit, such as 100GiB")]
 
 
 class Volume(Model):

@@ -1,12 +1,10 @@
 """What a Talos image consists of: its platform, extensions and overlay, and the other parts of its schematic.
 
-The Image Factory reports an unknown extension only when the image is downloaded, in the middle of an update. This list
-catches it earlier. It comes from the build lists of siderolabs/extensions, for Talos 1.10 to 1.14, and from its release
-notes, which may not name all extensions of 1.15. Add new extensions here as they are published.
-
-The Image Factory reports an unknown overlay only when the image is downloaded. This list comes from the build lists of
-siderolabs/overlays, for Talos 1.10 to 1.14 (its pre-release). Add new boards here as they are published.
-An unknown board is only a warning, because a private Image Factory can have others.
+The Image Factory reports an unknown extension or overlay only when the image is downloaded, in the middle of an update.
+These lists catch it earlier. They come from the build lists of siderolabs/extensions and siderolabs/overlays, for
+Talos 1.10 to 1.14 (the overlays from its pre-release), and from release notes, which may not name all extensions of
+1.15. Add new extensions and boards here as they are published. An unknown board is only a warning, because a private
+Image Factory can have others.
 """
 
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -14,7 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 from pydantic import Field
 
 from talos_stacks.topology.model import Model
-from talos_stacks.topology.types import Flag, Integer, Text, matching, typed
+from talos_stacks.topology.types import Flag, Integer, Text, matching, typed, with_pattern
 
 METAL = "metal"
 USUAL_FORMATS = {
@@ -128,12 +126,10 @@ _ID_HINT = "use the 64 hexadecimal digits in the name of the installer image"
 _NAME_HINT = "use a name such as nocloud-installer, and set secureBoot for Secure Boot"
 _REPOSITORY_HINT = "use the form registry.example.net/talos/installer, without a tag or digest"
 
-SchematicId = Annotated[str, *typed(matching(SCHEMATIC_ID, "a schematic ID", _ID_HINT), "", SCHEMATIC_ID)]
-InstallerName = Annotated[
-    str, *typed(matching(INSTALLER_NAME, "an installer name", _NAME_HINT), "nocloud-installer", INSTALLER_NAME)
-]
+SchematicId = Annotated[str, *with_pattern(SCHEMATIC_ID, "a schematic ID", _ID_HINT)]
+InstallerName = Annotated[str, *with_pattern(INSTALLER_NAME, "an installer name", _NAME_HINT, "nocloud-installer")]
 InstallerTag = Annotated[
-    str, *typed(matching(_TAG, "a tag with a Talos version", "use the form v1.14.0-rc.1"), "v1.14.0-rc.1", _TAG)
+    str, *with_pattern(_TAG, "a tag with a Talos version", "use the form v1.14.0-rc.1", "v1.14.0-rc.1")
 ]
 Repository = Annotated[
     str, *typed(matching(_REPOSITORY, "an image repository", _REPOSITORY_HINT), "registry.example.net/installer")

@@ -57,6 +57,41 @@ class _NodeArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
+class _SiteArgs:
+    """The network settings that a zone can override."""
+
+    gateway: Input[str] | Sequence[Input[str]] | None = None
+    """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one
+    can be omitted if routers advertise it."""
+    nameservers: Sequence[Input[str]] | None = None
+    """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
+    time_servers: Sequence[Input[str]] | None = field(default=None, metadata={"key": "timeServers"})
+    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
+    needs NTS on TCP port 4460 from Talos 1.14."""
+    proxy: ProxyArgs | None = None
+    """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
+    registry_mirrors: Mapping[str, Sequence[Input[str]]] | None = field(
+        default=None, metadata={"key": "registryMirrors"}
+    )
+    """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2;
+    containerd appends /v2 to a URL without a path."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class _AddressedArgs:
+    """The keys that an additional link and its VLANs have in common."""
+
+    addresses: Sequence[Input[str]] | None = None
+    """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
+    dhcp: bool | None = None
+    """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
+    routes: Sequence[RouteArgs] | None = None
+    """Static routes to networks that are reached through this link."""
+    mtu: int | None = None
+    """The MTU in bytes. Defaults to 1500."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ApiServerArgs:
     """kube-apiserver settings."""
 
@@ -261,24 +296,9 @@ class ChartArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class ClusterNetworkArgs:
+class ClusterNetworkArgs(_SiteArgs):
     """Cluster-wide network settings. A zone can override the gateway, DNS, NTP, proxy and registry mirrors."""
 
-    gateway: Input[str] | Sequence[Input[str]] | None = None
-    """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one
-    can be omitted if routers advertise it."""
-    nameservers: Sequence[Input[str]] | None = None
-    """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
-    time_servers: Sequence[Input[str]] | None = field(default=None, metadata={"key": "timeServers"})
-    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
-    needs NTS on TCP port 4460 from Talos 1.14."""
-    proxy: ProxyArgs | None = None
-    """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
-    registry_mirrors: Mapping[str, Sequence[Input[str]]] | None = field(
-        default=None, metadata={"key": "registryMirrors"}
-    )
-    """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2;
-    containerd appends /v2 to a URL without a path."""
     nodes: Input[str] | Sequence[Input[str]]
     """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses
     from these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may
@@ -780,17 +800,9 @@ class OpenStackSettingsArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class OtherLinkArgs:
+class OtherLinkArgs(_AddressedArgs):
     """An additional link. It is the physical port of that kernel name, unless port, bond, bridge or dummy is set."""
 
-    addresses: Sequence[Input[str]] | None = None
-    """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
-    dhcp: bool | None = None
-    """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
-    routes: Sequence[RouteArgs] | None = None
-    """Static routes to networks that are reached through this link."""
-    mtu: int | None = None
-    """The MTU in bytes. Defaults to 1500."""
     port: SelectedPortArgs | None = None
     """Select the physical port by hardware, for when its kernel name is not stable."""
     bond: BondArgs | None = None
@@ -804,17 +816,9 @@ class OtherLinkArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class OtherVlanArgs:
+class OtherVlanArgs(_AddressedArgs):
     """A tagged VLAN on an additional link."""
 
-    addresses: Sequence[Input[str]] | None = None
-    """Static addresses in CIDR notation. In a node range, they count up with the node's number."""
-    dhcp: bool | None = None
-    """Request an address by DHCP. A default route from DHCP gets a lower priority than the node's main one."""
-    routes: Sequence[RouteArgs] | None = None
-    """Static routes to networks that are reached through this link."""
-    mtu: int | None = None
-    """The MTU in bytes. Defaults to 1500."""
     id: int
     """The VLAN ID."""
 
@@ -1500,24 +1504,9 @@ class WorkloadPortsArgs:
 
 
 @dataclass(frozen=True, kw_only=True)
-class ZoneArgs:
+class ZoneArgs(_SiteArgs):
     """A site, rack or availability zone. With two or more, the cluster must survive the loss of any one."""
 
-    gateway: Input[str] | Sequence[Input[str]] | None = None
-    """The default gateway for nodes with static addresses, or a list of one IPv4 and one IPv6 gateway. The IPv6 one
-    can be omitted if routers advertise it."""
-    nameservers: Sequence[Input[str]] | None = None
-    """The DNS servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default."""
-    time_servers: Sequence[Input[str]] | None = field(default=None, metadata={"key": "timeServers"})
-    """The NTP servers for the nodes. A zone defaults to the value in `network`, and that to Talos's default, which
-    needs NTS on TCP port 4460 from Talos 1.14."""
-    proxy: ProxyArgs | None = None
-    """The HTTP proxy for the nodes. A zone defaults to the value in `network`."""
-    registry_mirrors: Mapping[str, Sequence[Input[str]]] | None = field(
-        default=None, metadata={"key": "registryMirrors"}
-    )
-    """Mirror URLs by registry, in order of preference. A URL with a path is used as is and must contain /v2;
-    containerd appends /v2 to a URL without a path."""
     network: str | Sequence[str] | None = None
     """The zone's own subnet within `network.nodes` if zones are routed, or a list of one IPv4 and one IPv6 subnet.
     Omit it if the zones share a network."""

@@ -22,6 +22,7 @@ from talos_stacks.topology.types import (
     parse_ip,
     text,
     typed,
+    with_pattern,
 )
 from talos_stacks.topology.unknown_values import OutputKind
 
@@ -136,7 +137,7 @@ def _parse_destination(raw: object) -> IPv4Network | IPv6Network:
 
 _NAME = r"[A-Za-z0-9][A-Za-z0-9_.-]{0,14}"
 LinkName = Annotated[
-    str, *typed(matching(_NAME, "a valid link name", "use at most 15 letters, digits, - and _"), "enp4s0", _NAME)
+    str, *with_pattern(_NAME, "a valid link name", "use at most 15 letters, digits, - and _", "enp4s0")
 ]
 _Address = Annotated[IPv4Interface | IPv6Interface, *typed(_parse_interface, "10.20.0.12/24"), OutputKind.LINK_ADDRESS]
 

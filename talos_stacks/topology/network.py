@@ -22,10 +22,10 @@ from talos_stacks.topology.types import (
     OneOrMany,
     Text,
     distinct,
-    matching,
     parse_https,
     parse_proxy,
     typed,
+    with_pattern,
 )
 from talos_stacks.topology.unknown_values import OutputKind
 
@@ -81,7 +81,7 @@ def _parse_mirror(raw: object) -> str:
 
 MirrorUrl = Annotated[str, *typed(_parse_mirror, "https://example.net", r"https://.+"), OutputKind.URL]
 ProxyUrl = Annotated[str, *typed(parse_proxy, "http://proxy.example.net:3128"), OutputKind.URL]
-Registry = Annotated[str, *typed(matching(_REGISTRY, "a registry name", _REGISTRY_HINT), "", _REGISTRY)]
+Registry = Annotated[str, *with_pattern(_REGISTRY, "a registry name", _REGISTRY_HINT)]
 """A registry name as used in image references, or ``*`` for all other registries."""
 Mirrors = dict[Registry, Annotated[tuple[MirrorUrl, ...], Field(min_length=1), AfterValidator(distinct)]]
 

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Finding, Location, Path, nearest
 from talos_stacks.topology.error_messages import is_consequence, to_finding
 from talos_stacks.topology.hints import current_name, node_key_for
@@ -65,11 +66,11 @@ class Draft:
 
     def is_replaced(self, loc: Path) -> bool:
         """Return whether a path, or one of its parents, was removed or replaced."""
-        return any(loc[: len(path)] == path for path in self.replacements)
+        return is_within(loc, *self.replacements)
 
     def contains_replaced(self, loc: Path) -> bool:
         """Return whether a path, or anything below it, was removed or replaced."""
-        return any(path[: len(loc)] == loc for path in self.replacements)
+        return any(is_within(path, loc) for path in self.replacements)
 
     def invalidates(self, pattern: Path) -> bool:
         """Return whether a path that matches ``pattern``, or one of its parents, was removed or replaced.

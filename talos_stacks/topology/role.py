@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from pydantic import Field, PlainValidator, ValidationInfo, WithJsonSchema, field_validator
 
 from talos_stacks.topology.model import Data, Model, reject, reject_unknown
-from talos_stacks.topology.types import DOMAIN, LABEL, CountOrPercentage, matching, typed
+from talos_stacks.topology.types import DOMAIN, LABEL, CountOrPercentage, matching, typed, with_pattern
 
 ROLE_LABEL = "node-role.kubernetes.io/"
 """The prefix of the labels that `kubectl get nodes` shows as roles."""
@@ -126,11 +126,9 @@ _parse_label_value = matching(
 _parse_role_name = matching(LABEL, "a valid role name", "use lowercase letters, digits and hyphens")
 RoleName = Annotated[str, PlainValidator(_parse_role), WithJsonSchema({"type": "string", "examples": ["worker"]})]
 CustomRoleName = Annotated[str, *typed(_parse_custom_role, "gpu", LABEL)]
-Taint = Annotated[
-    str, *typed(matching(_TAINT, "a valid taint", "use NoSchedule or value:NoSchedule"), "NoSchedule", _TAINT)
-]
+Taint = Annotated[str, *with_pattern(_TAINT, "a valid taint", "use NoSchedule or value:NoSchedule", "NoSchedule")]
 
-LabelName = Annotated[str, *typed(matching(_LABEL, "a valid label name", _LABEL_HINT), "example.net/rack", _LABEL)]
+LabelName = Annotated[str, *with_pattern(_LABEL, "a valid label name", _LABEL_HINT, "example.net/rack")]
 LabelValue = Annotated[str, *typed(_label_value, "", f"({_WORD})?")]
 
 

@@ -8,7 +8,7 @@ from pydantic_core.core_schema import CoreSchema, no_info_before_validator_funct
 
 from talos_stacks.topology.model import Model, reject, reject_unknown
 from talos_stacks.topology.role import LabelName, LabelValue
-from talos_stacks.topology.types import Flag, Integer, Name, StackName, distinct, matching, typed
+from talos_stacks.topology.types import Flag, Integer, Name, StackName, distinct, typed, with_pattern
 
 Preset = Literal["rook-ceph", "longhorn", "cloudnative-pg"]
 
@@ -42,7 +42,7 @@ def _not_secret(kind: str) -> str:
 
 
 def _pattern(pattern: str, what: str, example: str) -> Any:
-    return typed(matching(pattern, what, f"use one such as {example}"), example, pattern)
+    return with_pattern(pattern, what, f"use one such as {example}", example)
 
 
 Cel = Annotated[StrictStr, *typed(_expression, minLength=1)]

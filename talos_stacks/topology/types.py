@@ -222,7 +222,7 @@ def _parse_endpoint(raw: object) -> Endpoint:
     if url.path not in ("", "/") or url.query or url.fragment:
         reject("has a path, query or fragment", form)
     host = url.netloc.rpartition(":")[0].strip("[]")
-    if not _is_host(host):
+    if not is_host(host):
         reject("has a host that is neither a DNS name nor a host IP address", form)
     return Endpoint(host, url.port, str(raw))
 
@@ -235,12 +235,13 @@ def _parse_talos_endpoint(raw: object) -> Endpoint:
     host, port = text, TALOS_API_PORT
     if match := re.fullmatch(r"(\[[^]]+\]|[^:]+):([0-9]{1,5})", text):
         host, port = match[1].strip("[]"), int(match[2])
-    if not _is_host(host) or port not in range(1, 2**16):
+    if not is_host(host) or port not in range(1, 2**16):
         reject("is not a host with an optional port", "use a form such as 100.64.0.11 or talos.example.net:50001")
     return Endpoint(host, port, text)
 
 
-def _is_host(host: str) -> bool:
+def is_host(host: str) -> bool:
+    """Return whether a string is a DNS name, or an address that a host can have."""
     try:
         return not is_unassignable(ip_address(host))
     except ValueError:
@@ -301,6 +302,11 @@ def typed(parse: Callable[[object], T], example: str = "", pattern: str = "", **
     return (PlainValidator(parse), WithJsonSchema({"type": "string", **examples, **form, **schema}))
 
 
+def with_pattern(pattern: str, what: str, hint: str, example: str = "") -> Any:
+    """Return the annotations for text that matches ``pattern``, which the JSON schema then has too."""
+    return typed(matching(pattern, what, hint), example, pattern)
+
+
 _RECIPIENT = r"age1[02-9ac-hj-np-z]{58}"
 _RECIPIENT_HINT = "use a public key that starts with age1, as `talos-stacks etcd key` prints it"
 _LOCATION = r"s3://[a-z0-9][a-z0-9.-]+(/[^\s]*)?|[^\s:]+"
@@ -342,25 +348,23 @@ CountOrPercentage = Annotated[
     PlainValidator(_parse_count_or_percentage),
     WithJsonSchema({"anyOf": [{"type": "integer", "minimum": 1}, {"type": "string", "pattern": f"^{_PERCENTAGE}$"}]}),
 ]
-Name = Annotated[str, *typed(matching(LABEL, "a valid name", _NAME_HINT), "", LABEL)]
+Name = Annotated[str, *with_pattern(LABEL, "a valid name", _NAME_HINT)]
 _STACK = r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,99}"
 _STACK_HINT = "use the <name> of Pulumi.<name>.yaml"
-StackName = Annotated[str, *typed(matching(_STACK, "a valid stack name", _STACK_HINT), "", _STACK)]
+StackName = Annotated[str, *with_pattern(_STACK, "a valid stack name", _STACK_HINT)]
 _SECRET_NAME = r"[A-Za-z][A-Za-z0-9_-]*"  # noqa: S105
 _SECRET_NAME_HINT = "start with a letter, and use only letters, digits, - and _"  # noqa: S105
 
 
 def secret_name(example: str) -> Any:
     """Return the annotations for the name of a stack secret."""
-    return typed(matching(_SECRET_NAME, "a valid secret name", _SECRET_NAME_HINT), example, _SECRET_NAME)
+    return with_pattern(_SECRET_NAME, "a valid secret name", _SECRET_NAME_HINT, example)
 
 
 Domain = Annotated[str, *typed(matching(DOMAIN, "a DNS name", "use a name such as cluster.local"), "cluster.local")]
-Interface = Annotated[
-    str, *typed(matching(r"[^\s/:]{1,15}", "a valid interface name", _INTERFACE_HINT), "eth0", r"[^\s/:]{1,15}")
-]
-Mac = Annotated[str, *typed(matching(_MAC, "a unicast MAC address", _MAC_HINT), "BC:24:11:00:00:01", _MAC)]
-AgeRecipient = Annotated[str, *typed(matching(_RECIPIENT, "an age recipient", _RECIPIENT_HINT), "", _RECIPIENT)]
+Interface = Annotated[str, *with_pattern(r"[^\s/:]{1,15}", "a valid interface name", _INTERFACE_HINT, "eth0")]
+Mac = Annotated[str, *with_pattern(_MAC, "a unicast MAC address", _MAC_HINT, "BC:24:11:00:00:01")]
+AgeRecipient = Annotated[str, *with_pattern(_RECIPIENT, "an age recipient", _RECIPIENT_HINT)]
 SnapshotLocation = Annotated[
     str, *typed(matching(_LOCATION, "a snapshot location", _LOCATION_HINT), "s3://backups/homelab")
 ]

@@ -29,14 +29,14 @@ def outputs(**changes: Any) -> Outputs:
 
 
 BROKEN: dict[str, tuple[Callable[[Any], object], list[str]]] = {
-    "check_network_present": (
+    "_check_network_present": (
         lambda raw: raw.pop("network"),
         [
             "foundation.gateway: requires a private network; add foundation.network",
             "foundation.database: requires a private network; add foundation.network",
         ],
     ),
-    "check_existing_resources": (
+    "_check_existing_resources": (
         lambda raw: (raw["network"].update(id=ID, vpc=ID), raw["buckets"]["uploads"].update(id="of-before")),
         [
             "foundation.network.vpc: applies only to a new resource, but foundation.network.id names an existing one;"
@@ -45,7 +45,7 @@ BROKEN: dict[str, tuple[Callable[[Any], object], list[str]]] = {
             " names an existing one; remove one of them",
         ],
     ),
-    "check_new_gateway": (
+    "_check_new_gateway": (
         lambda raw: raw.update(gateway={"address": "203.0.113.10"}),
         [
             "foundation.gateway.ip: is required to create the gateway; set the ID of its public address"
@@ -54,14 +54,14 @@ BROKEN: dict[str, tuple[Callable[[Any], object], list[str]]] = {
             " such as 172.16.20.2",
         ],
     ),
-    "check_gateway_zone": (
+    "_check_gateway_zone": (
         lambda raw: raw.update(zone="fr-par-3"),
         [
             "foundation.zone: fr-par-3 has no Public Gateways; use fr-par-1 or fr-par-2, and reserve the gateway's"
             " address there; a node can still have `zone: fr-par-3`"
         ],
     ),
-    "check_private_addresses": (
+    "_check_private_addresses": (
         lambda raw: (raw["gateway"].update(inside="172.16.20.1"), raw["database"].update(address="172.16.21.9")),
         [
             "foundation.gateway.inside: 172.16.20.1 is not available: Scaleway reserves the first two and last two"

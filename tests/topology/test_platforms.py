@@ -75,7 +75,7 @@ def test_platform_packages_share_one_layout() -> None:
     for kind, module in COMPONENTS.items():
         folder = ROOT / "talos_stacks/topology/platforms" / kind.replace("-", "_")
         files = {file.name for file in folder.glob("*.py")}
-        assert files >= {"__init__.py", "node.py", "rules.py", "settings.py"}, folder
+        assert files >= {"__init__.py", "rules.py", "settings.py"}, folder
         assert PLATFORMS[kind].settings.__module__ == f"talos_stacks.topology.platforms.{folder.name}.settings"
         assert PLATFORMS[kind].node.__module__ == f"talos_stacks.topology.platforms.{folder.name}.node"
         loaded = module()

@@ -9,7 +9,7 @@ import inspect
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Generic, Literal, TypeVar
+from typing import Any, Generic, Literal, TypeVar
 
 from talos_stacks.findings import Finding, merge_by_node
 from talos_stacks.machineconfig.checks import (
@@ -204,12 +204,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("address-of-pods", addresses.check_pod_subnet_overlap, ignores_placeholders=True),
     Check("address-of-services", addresses.check_service_subnet_overlap, warning=True, ignores_placeholders=True),
     Check("server-of-pods", addresses.check_external_servers, ignores_placeholders=True),
-    Check(
-        "endpoint-elsewhere",
-        addresses.check_endpoint_host_entry,
-        warning=True,
-        ignores_placeholders=True,
-    ),
+    Check("endpoint-elsewhere", addresses.check_endpoint_host_entry, warning=True, ignores_placeholders=True),
     Check("unusable-address", addresses.check_unusable_addresses, warning=True, ignores_placeholders=True),
     Check("unreached-gateway", addresses.check_route_gateways, ignores_placeholders=True),
     Check("node-mask", argument_conflicts.check_node_cidr_mask, ignores_placeholders=True),
@@ -276,21 +271,11 @@ STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
 )
 """Checks that compare the final configs of all nodes."""
 
-SCOPES: Mapping[str, str] = {
-    **{check.id: check.scope for check in WARNING_CHECKS if check.scope},
-    **{check.id: check.scope for check in FINAL_CHECKS if check.scope},
-    **{check.id: check.scope for check in STACK_CHECKS if check.scope},
-}
+_CHECKS_THAT_CAN_WARN: tuple[Check[Any], ...] = (*WARNING_CHECKS, *FINAL_CHECKS, *STACK_CHECKS)
+SCOPES: Mapping[str, str] = {check.id: check.scope for check in _CHECKS_THAT_CAN_WARN if check.scope}
 """The checks that reject only what is new, each with its ``scope``."""
 
-_WARNING_IDS = frozenset(
-    (
-        *SCOPES,
-        *(check.id for check in WARNING_CHECKS),
-        *(check.id for check in FINAL_CHECKS if check.warning),
-        *(check.id for check in STACK_CHECKS if check.warning),
-    )
-)
+_WARNING_IDS = {check.id for check in _CHECKS_THAT_CAN_WARN if check.scope or check.warning or check in WARNING_CHECKS}
 
 CHECKS: Mapping[str, str] = {
     **{check.id: check.summary for check in (*PATCH_CHECKS, *WARNING_CHECKS)},

@@ -11,7 +11,7 @@ from ipaddress import IPv4Interface, IPv4Network, IPv6Interface, IPv6Network
 from typing import Any
 
 from talos_stacks.findings import Finding, Path
-from talos_stacks.machineconfig.checks.interfaces import parse_interface
+from talos_stacks.machineconfig.addresses import parse_interface
 from talos_stacks.machineconfig.final_config import FinalConfig, is_sample
 from talos_stacks.machineconfig.link_settings import INTERFACES, LinkSettings, link_settings
 from talos_stacks.machineconfig.paths import MAIN, all_at

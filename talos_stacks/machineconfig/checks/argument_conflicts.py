@@ -5,13 +5,13 @@ Sources: controllers/k8s and system/services/etcd.go of Talos 1.10 to 1.14, and 
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from ipaddress import IPv4Network, IPv6Network, ip_network
+from ipaddress import IPv4Network, IPv6Network
 from itertools import takewhile
 
 from talos_stacks.findings import Finding, Path
+from talos_stacks.machineconfig.addresses import parse_address, parse_network
 from talos_stacks.machineconfig.checks.arguments import is_enabled
 from talos_stacks.machineconfig.checks.file_syntax import IMAGES_PLUGIN, containerd_settings
-from talos_stacks.machineconfig.checks.interfaces import parse_address
 from talos_stacks.machineconfig.contracts.arguments import DEFAULT_MASKS, MASK_FLAGS, MASK_KEYS, MAX_MASK_GAP
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import format_config_path
@@ -154,10 +154,8 @@ def _mask_problems(
         yield f"makes node CIDRs larger than the pod subnet {network}", hint
     elif int(value) - network.prefixlen > gaps[version]:
         gap = int(value) - network.prefixlen
-        yield (
-            f"is {gap} bits longer than the prefix of the pod subnet {network}, and the limit is {gaps[version]}",
-            hint,
-        )
+        message = f"is {gap} bits longer than the prefix of the pod subnet {network}, and the limit is {gaps[version]}"
+        yield message, hint
     elif int(value) < smallest:
         count = 2 ** (int(value) - network.prefixlen)
         yield f"leaves room in {network} for only {count} of {nodes} nodes", hint
@@ -165,11 +163,7 @@ def _mask_problems(
 
 def _networks(final: FinalConfig) -> dict[int, IPv4Network | IPv6Network]:
     networks: dict[int, IPv4Network | IPv6Network] = {}
-    for text in final.find(*_PODS) or ():
-        try:
-            network = ip_network(text, strict=False)
-        except ValueError:  # Talos's validation reports this
-            continue
+    for network in filter(None, map(parse_network, final.find(*_PODS) or ())):
         networks.setdefault(network.version, network)
     return networks
 
@@ -200,7 +194,7 @@ def check_conflicting_arguments(final: FinalConfig) -> Iterator[Finding]:
         ("containerd", _containerd),
     ):
         for conflict in conflicts(final) if component == "containerd" or is_enabled(final, component) else ():
-            setting, talos = conflict.setting or str(conflict.path[-1]), final.topology.talos_of(final.node)
+            setting, talos = conflict.setting or str(conflict.path[-1]), final.talos
             message = f"{component} will not start: {setting} conflicts with {conflict.other}, which Talos {talos} sets"
             finding = final.finding(message, conflict.hint, title=conflict.title, path=conflict.path)
             if conflict.deleted and (cause := final.finding("", "", title=conflict.deleted).location).file:
@@ -261,7 +255,7 @@ def _disabled_gates(final: FinalConfig, component: str, arguments: Mapping[str, 
 
 
 def _etcd(final: FinalConfig) -> Iterator[_Conflict]:
-    arguments, talos = _arguments(final, _ETCD), final.topology.talos_of(final.node)
+    arguments, talos = _arguments(final, _ETCD), final.talos
     if not arguments:
         return
     if arguments.get("config-file"):
@@ -280,7 +274,7 @@ def _etcd(final: FinalConfig) -> Iterator[_Conflict]:
 
 
 def _etcd_tls(final: FinalConfig, arguments: Mapping[str, str]) -> Iterator[_Conflict]:
-    if not manages_etcd_feature_gates(final.topology.talos_of(final.node)):
+    if not manages_etcd_feature_gates(final.talos):
         if "cipher-suites" in arguments:
             yield _Conflict((*_ETCD, "cipher-suites"), "the variable ETCD_CIPHER_SUITES")
         return
@@ -325,15 +319,9 @@ def _api_server(final: FinalConfig) -> Iterator[_Conflict]:
         if argument := needed.get(name):
             yield _Conflict((*_API_SERVER, gate.flag), argument, setting=f"{name}=false")
     if uses_documents and not any(final.configuration.of_kind("KubeAuthenticationConfig")):
-        setting = "the deletion of KubeAuthenticationConfig"
-        yield _Conflict(
-            (),
-            "authentication-config",
-            "keep that document",
-            setting,
-            "KubeAPIServerConfig",
-            "KubeAuthenticationConfig",
-        )
+        kind, hint = "KubeAuthenticationConfig", "keep that document"
+        setting = f"the deletion of {kind}"
+        yield _Conflict((), "authentication-config", hint, setting=setting, title="KubeAPIServerConfig", deleted=kind)
 
 
 def _controller_manager(final: FinalConfig) -> Iterator[_Conflict]:
@@ -344,7 +332,7 @@ def _controller_manager(final: FinalConfig) -> Iterator[_Conflict]:
     allocates = arguments.get("allocate-node-cidrs", "").lower() not in FALSE_WORDS and not (
         {"-nodeipam", "-node-ipam-controller"} & {*arguments.get("controllers", "").split(",")}
     )
-    is_set = sets_node_cidr_masks(final.topology.talos_of(final.node)) and len(subnets) == 1  # else see node-mask
+    is_set = sets_node_cidr_masks(final.talos) and len(subnets) == 1  # else see node-mask
     if (name := "node-cidr-mask-size") in arguments and allocates and is_set:
         other = f"{name}-ipv{subnets[0].version}"
         yield _Conflict((*_CONTROLLER_MANAGER, name), other, f"rename it to {other}")

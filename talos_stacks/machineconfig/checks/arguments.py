@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from talos_stacks.findings import Finding, Path, did_you_mean, join_names, show
-from talos_stacks.machineconfig.checks.interfaces import parse_address
+from talos_stacks.machineconfig.addresses import parse_address
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS, managed_arguments, required_etcd_arguments
@@ -68,7 +68,7 @@ def check_unverified_arguments(final: FinalConfig) -> Iterator[Finding]:
     """Warn about a suspicious flag, feature gate or admission plugin if the component's release is not known."""
     for use, minor, problem, hint in _problems(final):
         if not _is_certain(use):
-            component, talos = use.setting.component, final.topology.talos_of(final.node)
+            component, talos = use.setting.component, final.talos
             unknown = "with this image" if _known_minor(final, component) else f"of Talos {talos}"
             subject = f"{component} {use.version or unknown}"
             message = f"{subject} may not start: {problem} in {use.table.releases[minor]}, the closest known release"
@@ -77,7 +77,7 @@ def check_unverified_arguments(final: FinalConfig) -> Iterator[Finding]:
 
 def check_etcd_image(final: FinalConfig) -> Iterator[Finding]:
     """Reject an etcd image that lacks the flags that the node's Talos version always passes."""
-    path, talos = ("cluster", "etcd", "image"), final.topology.talos_of(final.node)
+    path, talos = ("cluster", "etcd", "image"), final.talos
     version = image_version(final.find(*path) or "")
     if version and final.topology.installs(final.node) and (missing := missing_etcd_flags(talos, version.contract)):
         message = f"etcd {version} will not start: it lacks the flag {missing[0]}, which Talos {talos} passes"
@@ -133,12 +133,12 @@ def _default_minor(final: FinalConfig, component: str) -> Contract:
     by_talos = {"etcd": ETCD, "flannel": FLANNEL}.get(component)
     if by_talos is None:
         return final.topology.versions.kubernetes.contract
-    return by_talos.get(final.topology.talos_of(final.node).contract, max(by_talos.values()))
+    return by_talos.get(final.talos.contract, max(by_talos.values()))
 
 
 def _known_minor(final: FinalConfig, component: str) -> Contract | None:
     """Return the default version, or None if it comes with an untested Talos version."""
-    is_untested = component in ("etcd", "flannel") and final.topology.talos_of(final.node).contract == NEXT_TALOS
+    is_untested = component in ("etcd", "flannel") and final.talos.contract == NEXT_TALOS
     return None if is_untested else _default_minor(final, component)
 
 
@@ -170,7 +170,7 @@ def _unreported_arguments(final: FinalConfig, section: tuple[str, str]) -> dict[
     arguments: dict[str, object] = final.find(*section, "extraArgs") or {}
     if not arguments or section[-1] not in MANAGED_ARGUMENTS:
         return arguments
-    managed = managed_arguments(section[-1], release_of(str(final.topology.talos_of(final.node))))
+    managed = managed_arguments(section[-1], release_of(str(final.talos)))
     return {name: value for name, value in arguments.items() if name not in managed and not name.startswith("-")}
 
 

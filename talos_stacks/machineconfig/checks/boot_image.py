@@ -55,7 +55,7 @@ SECURE_BOOT_FIRMWARE = "secure-boot-firmware"
 
 def check_release_defects(final: FinalConfig) -> Iterator[Finding]:
     """Reject a Talos release that was withdrawn or has a published serious defect."""
-    talos, image = final.topology.talos_of(final.node), final.node.image
+    talos, image = final.talos, final.node.image
     path = ("images", image, "talos") if final.topology.image_of(final.node).talos else ("versions", "talos")
     for defect in defects_of(talos):
         if defect.trigger and not _is_set(final, *defect.trigger):
@@ -69,7 +69,7 @@ def check_release_defects(final: FinalConfig) -> Iterator[Finding]:
 
 def as_warning_if_untested(final: FinalConfig, finding: Finding) -> Finding:
     """Turn an error into a warning if it rests on a table that does not cover the node's Talos version."""
-    is_assumed = finding.check in _FROM_RELEASE_TABLES and final.topology.talos_of(final.node).contract == NEXT_TALOS
+    is_assumed = finding.check in _FROM_RELEASE_TABLES and final.talos.contract == NEXT_TALOS
     if not is_assumed or is_waived(final.topology, finding):
         return finding
     message = f"{finding.message} (if Talos {NEXT_TALOS} behaves like {NEWEST_TALOS})"

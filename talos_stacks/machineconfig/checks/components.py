@@ -47,7 +47,7 @@ _REQUIRED_KEYS: tuple[Path, ...] = (("metadata", "name"), ("spec", "containers")
 
 def check_reserved_arguments(final: FinalConfig) -> Iterator[Finding]:
     """Reject extraArgs that Talos sets itself, because the component does not start if they are overridden."""
-    release = release_of(str(final.topology.talos_of(final.node)))
+    release = release_of(str(final.talos))
     for path, component in _COMPONENT_PATHS.items():
         arguments = final.find(*path, "extraArgs") or {}
         for argument in sorted(managed_arguments(path[-1], release) & arguments.keys()):

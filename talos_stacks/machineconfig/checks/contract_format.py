@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Finding, Path, format_path, join_names
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
@@ -36,8 +37,7 @@ Advice = str | Callable[[Entry], str]
 MOVED = tuple(
     move
     for move in FIELD_MAPPINGS
-    if move.kind not in OPTIONAL_KINDS
-    and any(move.field[: len(prefix)] == prefix for prefix in conflicting_fields(move.kind))
+    if move.kind not in OPTIONAL_KINDS and is_within(move.field, *conflicting_fields(move.kind))
 )
 """Fields that conflict with their replacement document."""
 _STACK_KEYS: Mapping[Path, str] = {
@@ -63,13 +63,7 @@ CONFLICTING_FIELDS = (
     ("TimeSyncConfig", ("machine", "time", "bootTimeout")),
     ("KubeSpanConfig", ("machine", "network", "kubespan")),
 )
-_VOLUMES = (
-    "UserVolumeConfig",
-    "ExistingVolumeConfig",
-    "RawVolumeConfig",
-    "SwapVolumeConfig",
-    "ExternalVolumeConfig",
-)
+_VOLUMES = ("UserVolumeConfig", "ExistingVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig", "ExternalVolumeConfig")
 _VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
 
 
@@ -203,7 +197,7 @@ def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
                     if part_of(field) not in declined and (hint := _hint_for(advice, entry)):
                         message = f"{format_path(field)} {problem} in contract {contract}"
                         yield node_patches.finding(part, entry, message, _with_layer(hint, part))
-    elif uses_documents(node_patches.topology.talos_of(node_patches.node)):  # otherwise, see unknown-kind
+    elif uses_documents(node_patches.talos):  # otherwise, see unknown-kind
         has_own_encryption = node_patches.topology.api_server.encryption == "custom"
         kinds = _MOVED_KINDS - {ENCRYPTION_KIND} if has_own_encryption else _MOVED_KINDS
         for part in node_patches.parts:
@@ -232,13 +226,9 @@ def _conflicts(node_patches: NodePatches, field: tuple[str, ...]) -> bool:
     """Return whether a patch sets a field, and the node keeps a generated document that conflicts with it."""
     if not any(_entries_at(node_patches, field)):
         return False
-    kinds = (
-        {"ResolverConfig"}
-        if field == _HOST_DNS
-        else {
-            kind for kind in _GENERATED_KINDS if any(field[: len(other)] == other for other in conflicting_fields(kind))
-        }
-    )
+    kinds = {"ResolverConfig"}
+    if field != _HOST_DNS:
+        kinds = {kind for kind in _GENERATED_KINDS if is_within(field, *conflicting_fields(kind))}
     for document in (part.document for part in node_patches.parts):
         if deletes_document(document) or (field == _HOST_DNS and document.root.get("hostDNS", PATCH)):
             kinds.discard(document.kind)
@@ -260,7 +250,7 @@ def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:
     node_patches = NodePatches(final.topology, final.node, final.patches)
     for part in node_patches.v1alpha1_parts:
         for entry in _deleted(part.document.root):
-            moves = [move for move in _REPLACED if move.path[: len(entry.path)] == entry.path]
+            moves = [move for move in _REPLACED if is_within(move.path, entry.path)]
             kept = {
                 document.title: keys
                 for document in final.configuration.documents
@@ -334,12 +324,11 @@ def check_conflicting_fields(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a document that is used together with the v1alpha1 field that it replaces."""
     contract = node_patches.topology.versions.contract
     for kind, path in CONFLICTING_FIELDS:
+        if uses_documents(contract) and (path in REPLACED or path in CONFLICTING):  # see form-of-contract
+            continue
         for part in node_patches.of_kind(kind):
             for other, entry in node_patches.v1alpha1_fields(*path):
-                is_moved = uses_documents(contract) and (
-                    path in REPLACED or path in CONFLICTING
-                )  # see form-of-contract
-                if not entry.is_empty and not is_moved:
+                if not entry.is_empty:
                     message = f"{kind} conflicts with {format_path(path)} at {other.location_of(entry)}"
                     finding = node_patches.finding(part, None, message, "set it in only one of them")
                     location = replace(finding.location, document=other.document.qualified_name, path=entry.path)

@@ -303,9 +303,8 @@ def check_bus_paths(final: FinalConfig) -> Iterator[Finding]:
     for document in final.configuration.documents:
         for path, bus_path in _paths_with_slash(document.values):
             message = f"the bus path {bus_path} matches nothing, because Talos reports no trailing slash"
-            yield final.finding(
-                message, "remove the slash in the stack file or the patch", title=document.title, path=path
-            )
+            hint = "remove the slash in the stack file or the patch"
+            yield final.finding(message, hint, title=document.title, path=path)
 
 
 @once_per_object

@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
+from talos_stacks.machineconfig.version_changes.conditions import MOUNTED_KINDS
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import parse_entries
@@ -33,22 +34,11 @@ _CONFLICTING_ARGUMENTS = {
     "jwt": ("oidc-issuer-url", "configure all issuers in the file, and remove apiServer.oidc from the stack file"),
 }
 """AuthenticationConfiguration fields, each with the argument that it conflicts with and the hint."""
-_MOUNTED = ("UserVolumeConfig", "ExistingVolumeConfig", "ExternalVolumeConfig")
 _NOT_MOUNTED = ("RawVolumeConfig", "SwapVolumeConfig")
 _MOUNT_ROOT = "/var/mnt"
 _TALOS_PATHS = (
-    *(
-        "/dev",
-        "/etc/cni",
-        "/etc/kubernetes",
-        "/etc/os-release",
-        "/lib/modules",
-        "/opt/cni/bin",
-        "/proc",
-        "/run",
-        "/sys",
-    ),
-    *("/var/lib/cni", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/log", "/var/run"),
+    *("/dev", "/etc/cni", "/etc/kubernetes", "/etc/os-release", "/lib/modules", "/opt/cni/bin", "/proc", "/run"),
+    *("/sys", "/var/lib/cni", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet", "/var/log", "/var/run"),
 )
 """Paths that Talos mounts into the kubelet, or manages itself."""
 _ROOT_DIRECTORIES = (
@@ -123,9 +113,8 @@ def check_missing_files(final: FinalConfig) -> Iterator[Finding]:
             message = (
                 f"{COMPONENTS[reference.component]} will not start until {host_path} exists, and no patch writes it"
             )
-            yield final.finding(
-                message, f"add it to {format_config_path(MAIN, _FILES)}", title=reference.title, path=reference.path
-            )
+            hint = f"add it to {format_config_path(MAIN, _FILES)}"
+            yield final.finding(message, hint, title=reference.title, path=reference.path)
 
 
 def check_authentication_config(final: FinalConfig) -> Iterator[Finding]:
@@ -162,26 +151,25 @@ def _mount_hint(final: FinalConfig, reference: _FileReference) -> str:
 
 
 def _file_references(final: FinalConfig) -> Iterator[_FileReference]:
+    """Yield the references to an absolute path that the pod does not mount by default."""
+    for reference in _all_references(final):
+        if reference.name.startswith("/") and not reference.name.startswith(_DEFAULT_MOUNTS):
+            yield reference
+
+
+def _all_references(final: FinalConfig) -> Iterator[_FileReference]:
     """Yield the files that arguments refer to, and the kubeconfigs of webhooks."""
     for component in COMPONENTS:
         section = ("cluster", component, "extraArgs")
         for argument, value in (final.find(*section) or {}).items():
             for item in value if isinstance(value, list) else [value]:
                 if _FILE_ARGUMENT.search(argument) and argument not in MANAGED_ARGUMENTS[component]:  # see own-argument
-                    yield from _if_needs_mount(
-                        _FileReference(component, str(item), *final.locate((*section, argument)))
-                    )
+                    yield _FileReference(component, str(item), *final.locate((*section, argument)))
     for root in _WEBHOOKS:
         for title, path, settings in final.all_at(*root):
             for below, value in leaves(settings):
                 if below[-1:] == ("kubeConfigFile",):
-                    yield from _if_needs_mount(_FileReference("apiServer", str(value), title, (*path, *below)))
-
-
-def _if_needs_mount(reference: _FileReference) -> Iterator[_FileReference]:
-    """Yield the reference if it is an absolute path that the pod does not mount by default."""
-    if reference.name.startswith("/") and not reference.name.startswith(_DEFAULT_MOUNTS):
-        yield reference
+                    yield _FileReference("apiServer", str(value), title, (*path, *below))
 
 
 @dataclass(frozen=True)
@@ -204,7 +192,7 @@ class _Volumes:
     @cached_property
     def mounted(self) -> Mapping[str, str]:
         """The volumes that have a mount point."""
-        return self._titles(_MOUNTED)
+        return self._titles(MOUNTED_KINDS)
 
     @cached_property
     def raw(self) -> Mapping[str, str]:
@@ -251,15 +239,13 @@ def _partition_findings(final: FinalConfig, volumes: _Volumes) -> Iterator[Findi
 def _source_problems(volumes: _Volumes, mount: _Mount) -> Iterator[tuple[str, str, str]]:
     """Yield the key, message and hint for a mount whose source is not what it appears to be."""
     source, key = mount.source, mount.keys[0]
-    if source != "/" and not any(_is_under(source, directory) for directory in _ROOT_DIRECTORIES):
+    if source != "/" and not _is_under(source, *_ROOT_DIRECTORIES):
         name = next((segment for segment in source.split("/") if segment in volumes.mounted), "")
         message = f"mounts {source}, which cannot exist because the root file system is read-only"
         hint = f"use {key}: {_MOUNT_ROOT}/{name}" if name else "use a path under /var, or a volume under /var/mnt"
         yield key, message, hint
         return
-    if any(_is_under(source, directory) for directory in (*volumes.partitions, *_TALOS_PATHS)) or not _is_under(
-        source, "/var"
-    ):
+    if _is_under(source, *volumes.partitions, *_TALOS_PATHS) or not _is_under(source, "/var"):
         return
     names = source.removeprefix("/var/").split("/")
     name = names[1] if _is_under(source, _MOUNT_ROOT) and len(names) > 1 else ""
@@ -307,10 +293,7 @@ def _shadowed_mounts(final: FinalConfig, mount: _Mount, earlier: Sequence[_Mount
 def _mounts(final: FinalConfig) -> Iterator[_Mount]:
     mount_lists = (
         (("machine", "kubelet", "extraMounts"), ("source", "destination")),
-        *(
-            (("cluster", part, "extraVolumes"), ("hostPath", "mountPath"))
-            for part in ("apiServer", "controllerManager", "scheduler")
-        ),
+        *((("cluster", part, "extraVolumes"), ("hostPath", "mountPath")) for part in COMPONENTS),
     )
     for path, keys in mount_lists:
         for title, entry_path, entry in final.all_at(*path, "*"):
@@ -325,5 +308,5 @@ def _mounts(final: FinalConfig) -> Iterator[_Mount]:
             yield _Mount(source, source, title, entry_path[:-1], ("path", "path"))
 
 
-def _is_under(path: str, directory: str) -> bool:
-    return path == directory or path.startswith(f"{directory.rstrip('/')}/")
+def _is_under(path: str, *directories: str) -> bool:
+    return any(path == directory or path.startswith(f"{directory.rstrip('/')}/") for directory in directories)

@@ -1,16 +1,16 @@
 """Check a final config against Talos's validation, and for problems that only clients or platforms would notice."""
 
 from collections.abc import Iterable, Iterator
-from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import NOTHING, Finding
+from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path, leaves
 from talos_stacks.machinery.releases.talos_features import adds_endpoint_san
-from talos_stacks.topology.addresses import is_unassignable
-from talos_stacks.topology.types import is_domain
+from talos_stacks.topology.types import is_domain, is_host
 
 _SANS = ("cluster", "apiServer", "certSANs")
 _MACHINE_SANS = ("machine", "certSANs")
@@ -94,19 +94,13 @@ def check_san_format(final: FinalConfig) -> Iterator[Finding]:
     """Warn when a certSANs entry is neither a DNS name (wildcards are allowed) nor a host address."""
     for path in (_SANS, _MACHINE_SANS):
         for title, san_path, name in final.all_at(*path, "*"):
-            if str(name).isascii() and not _is_valid_san(str(name)):
+            is_valid = is_host(str(name)) or is_domain(str(name).removeprefix("*."))
+            if str(name).isascii() and not is_valid:
                 entry = str(name) if str(name).strip() else "an empty entry"
                 field = format_config_path(title, san_path[:-1])
                 message = f"{entry} in {field} is neither a DNS name nor a host address"
                 hint = "list each name or address separately, without a scheme, port or prefix length, or remove it"
                 yield final.finding(message, hint, title=title, path=san_path, value=str(name))
-
-
-def _is_valid_san(name: str) -> bool:
-    try:
-        return not is_unassignable(ip_address(name))
-    except ValueError:
-        return is_domain(name.removeprefix("*."))
 
 
 def check_kubelet_subnets(final: FinalConfig) -> Iterator[Finding]:
@@ -135,7 +129,7 @@ def check_etcd_second_network(final: FinalConfig) -> Iterator[Finding]:
     if not final.node.is_controlplane or not matches_subnets(address, subnets):  # etcd-subnets rejects that
         return
     for index, subnet in enumerate(subnets):
-        network = None if subnet.startswith("!") else _network_of(subnet)
+        network = None if subnet.startswith("!") else parse_network(subnet)
         if network is None or network.version != address.version:
             continue
         if not any(network.overlaps(own) for own in final.topology.network.nodes):
@@ -237,19 +231,10 @@ def _responsible_subnet(address: _Address, subnets: Iterable[str], prefix: str) 
 
 def matches_subnets(address: _Address, subnets: Iterable[str]) -> bool:
     """Filter as Talos does: the address must be in an included subnet, if there are any, and in no "!" subnet."""
-    parsed = [(subnet.startswith("!"), network) for subnet in subnets if (network := _network_of(subnet)) is not None]
-    includes = [network for excluded, network in parsed if not excluded]
-    excludes = [network for excluded, network in parsed if excluded]
-    return (not includes or any(address in subnet for subnet in includes)) and not any(
-        address in subnet for subnet in excludes
-    )
-
-
-def _network_of(subnet: str) -> IPv4Network | IPv6Network | None:
-    try:
-        return ip_network(subnet.removeprefix("!"), strict=False)
-    except ValueError:  # Talos's validation reports this
-        return None
+    parsed = [(subnet.startswith("!"), parse_network(subnet.removeprefix("!"))) for subnet in subnets]
+    included = [address in network for is_exclusion, network in parsed if network and not is_exclusion]
+    excluded = [address in network for is_exclusion, network in parsed if network and is_exclusion]
+    return (not included or any(included)) and not any(excluded)
 
 
 def _normalize_sans(values: Iterable[object] | None) -> set[str]:

@@ -129,14 +129,8 @@ def check_dropped_replies(final: FinalConfig) -> Iterator[Finding]:
 @once_per_object
 def _services(
     topology: Topology, *, is_controlplane: bool, has_kubespan: bool, api_port: int | None, flannel_port: int | None
-) -> tuple[_Service, ...]:
-    return tuple(_list_services(topology, is_controlplane, has_kubespan, api_port, flannel_port))
-
-
-def _list_services(
-    topology: Topology, is_controlplane: bool, has_kubespan: bool, api_port: int | None, flannel_port: int | None
-) -> Iterator[_Service]:
-    """Yield the services that others must reach on a node. KubeSpan traffic bypasses the firewall."""
+) -> Sequence[_Service]:
+    """Return the services that others must reach on a node. KubeSpan traffic bypasses the firewall."""
     settings = topology.firewall
     nodes = () if has_kubespan else tuple((node.name, address_span(node.address)) for node in topology.nodes)
     control_planes = (
@@ -145,20 +139,23 @@ def _list_services(
     operators = tuple(
         (f"operators in {network}", network_span(str(network))) for network in (settings.talos_api if settings else ())
     )
-    yield _Service("the Talos API", (TALOS_API_PORT,), "tcp", operators + control_planes, settings is None)
+    services = [_Service("the Talos API", (TALOS_API_PORT,), "tcp", operators + control_planes, settings is None)]
     if is_controlplane:
         balancers = tuple(
             (f"the load balancer {address}", network_span(str(address)))
             for address in topology.api_server.load_balancers
         )
-        yield _Service("trustd", (50001,), "tcp", nodes)
-        yield _Service("etcd", (2379, 2380), "tcp", control_planes)
+        services.append(_Service("trustd", (50001,), "tcp", nodes))
+        services.append(_Service("etcd", (2379, 2380), "tcp", control_planes))
         if api_port:
-            yield _Service("the Kubernetes API", (api_port,), "tcp", nodes + balancers)
-    yield _Service("the kubelet", (10250,), "tcp", control_planes)
+            services.append(_Service("the Kubernetes API", (api_port,), "tcp", nodes + balancers))
+    services.append(_Service("the kubelet", (10250,), "tcp", control_planes))
     if topology.network.cni == "flannel" and flannel_port:
         all_addresses = [(node.name, address_span(address)) for node in topology.nodes for address in node.addresses]
-        yield _Service("the pod network", (flannel_port,), "udp", () if has_kubespan else tuple(all_addresses))
+        services.append(
+            _Service("the pod network", (flannel_port,), "udp", () if has_kubespan else tuple(all_addresses))
+        )
+    return services
 
 
 @once_per_object

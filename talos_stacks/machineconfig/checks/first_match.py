@@ -3,10 +3,11 @@
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from ipaddress import IPv4Address, IPv6Address, ip_network
+from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from talos_stacks.findings import Finding, Path, did_you_mean
+from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machineconfig.checks.interfaces import routes_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import NetworkRule, RuleSet, Span
@@ -213,12 +214,8 @@ def _routing_rules(final: FinalConfig) -> Iterator[Finding]:
         is_final = earlier.get("action") in ("blackhole", "unreachable", "prohibit")  # a lookup can fall through
         has_family = bool(earlier.get("src") or earlier.get("dst"))
         same = all(earlier.get(key) in (None, later.get(key)) for key in _ROUTING_SELECTORS)
-        return (
-            is_final
-            and has_family
-            and same
-            and all(_contains(earlier.get(key), later.get(key)) for key in ("src", "dst"))
-        )
+        has_addresses = all(_contains(earlier.get(key), later.get(key)) for key in ("src", "dst"))
+        return is_final and has_family and same and has_addresses
 
     documents = [document for document in final.configuration.of_kind("RoutingRuleConfig") if document.name.isdecimal()]
     rules = [(document.title, (), document.values) for document in sorted(documents, key=lambda rule: int(rule.name))]
@@ -231,9 +228,8 @@ def _contains(outer: str | None, inner: str | IPv4Address | IPv6Address | None) 
     """Return whether a network contains a network or address. No network stands for all addresses."""
     if not outer or not inner:
         return not outer
-    try:
-        first, second = ip_network(outer, strict=False), ip_network(inner, strict=False)
-    except ValueError:  # an exclusion, or an error that Talos's validation reports
+    first, second = parse_network(outer), parse_network(inner)
+    if first is None or second is None:  # an exclusion, or an error that Talos's validation reports
         return False
     return second.network_address in first and second.prefixlen >= first.prefixlen
 
@@ -313,9 +309,8 @@ def check_audit_policy(final: FinalConfig) -> Iterator[Finding]:
         for title, path, values in final.all_at(*_POLICY, *steps):
             for key in (key for key in values if key not in keys) if isinstance(values, dict) else ():
                 message = f"Talos cannot read the audit policy, so no control plane pod starts: unknown key {key}"
-                yield final.finding(
-                    message, f"fix the name{did_you_mean(str(key), keys)}", title=title, path=(*path, key)
-                )
+                hint = f"fix the name{did_you_mean(str(key), keys)}"
+                yield final.finding(message, hint, title=title, path=(*path, key))
 
 
 def check_anonymous_access(final: FinalConfig) -> Iterator[Finding]:

@@ -2,23 +2,20 @@
 
 import re
 from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache
-from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_interface
 from typing import Any
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.addresses import parse_address
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, INTERFACES, KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Entry
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value
 from talos_stacks.topology.links import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
 
-_LOGICAL = ("bond", "bridge", "dummy", "wireguard")
 _PHYSICAL_LINK_KINDS = ("LinkConfig", "DHCPv4Config", "DHCPv6Config")
 _LINK_NAME_KEYS = {**dict.fromkeys(_PHYSICAL_LINK_KINDS, "name"), "VLANConfig": "parent", "Layer2VIPConfig": "link"}
 """The key with which a document refers to a link that it does not create."""
@@ -98,12 +95,12 @@ def _selected_entries(node_patches: NodePatches) -> Iterator[Finding]:
 
 def _aliased_links(node_patches: NodePatches) -> Iterator[Finding]:
     """Report the first document that configures the primary link under an alias, which hides it from own-link."""
-    aliases, own = link_aliases(node_patches), node_patches.topology.interface_of(node_patches.node)
+    aliases, own = link_aliases(node_patches), node_patches.interface
     if not aliases or node_patches.node.custom_links or own in aliases:
         return
     if "pci" in node_patches.node.model_fields_set:  # the alias may name a network card that is passed through
         return
-    generated = {document["name"] for document in NodeFacts(node_patches.topology, node_patches.node).other_links}
+    generated = {document["name"] for document in node_patches.facts.other_links}
     named = [part.location for part in node_patches.of_kind("LinkConfig") if part.document.name == own]
     named += [part.location_of(entry) for part, entry, name in named_interfaces(node_patches) if name.text == own]
     alias_names = "|".join(re.escape(alias).replace("%d", "[0-9]+") for alias in aliases.keys() - generated)
@@ -213,25 +210,6 @@ def _duplicate_names(
             yield node_patches.finding(part, item, message, "merge the two entries", called=name)
 
 
-def parse_address(text: str) -> IPv4Address | IPv6Address | None:
-    """Parse an address and drop its prefix length. Return None if it is invalid."""
-    interface = parse_interface(text)
-    return interface.ip if interface else None
-
-
-def parse_interface(value: object) -> IPv4Interface | IPv6Interface | None:
-    """Parse an address with its prefix length. Return None if it is invalid, which Talos's validation reports."""
-    return _parse_interface(str(value))
-
-
-@lru_cache(maxsize=4096)
-def _parse_interface(text: str) -> IPv4Interface | IPv6Interface | None:
-    try:
-        return ip_interface(text)
-    except ValueError:
-        return None
-
-
 def _conflicting_settings(
     node_patches: NodePatches, part: PatchPart, entry: Entry, others: list[tuple[PatchPart, Entry]]
 ) -> Iterator[Finding]:
@@ -240,9 +218,8 @@ def _conflicting_settings(
         shared = sorted(set(_settings(entry)) & set(_settings(first)))
         if shared:
             message = (
-                f"two entries with the same deviceSelector both set {shared[0][0]} (first"
-                f" at {other.location_of(first)}),"
-                " and Talos does not merge them"
+                f"two entries with the same deviceSelector both set {shared[0][0]} (first at"
+                f" {other.location_of(first)}), and Talos does not merge them"
             )
             yield node_patches.finding(part, entry, message, "configure the interface in one place")
             return
@@ -267,7 +244,7 @@ def _physical(node_patches: NodePatches, key: str) -> list[tuple[PatchPart, Entr
     return [
         (part, entry)
         for part, entry in interface_entries(node_patches)
-        if entry.get(key) is not None and not any(entry.get(logical) for logical in _LOGICAL)
+        if entry.get(key) is not None and not any(map(entry.get, KIND_BY_INTERFACE_KEY))
     ]
 
 
@@ -296,10 +273,8 @@ def check_default_routes(final: FinalConfig) -> Iterator[Finding]:
     """Reject two default routes with the same IP family and metric, because the kernel installs only the first."""
     defaults: dict[tuple[bool, int], tuple[str, str, Path]] = {}
     for title, path, route in routes_of(final):
-        gateway, destination = (
-            str(route.get("gateway") or ""),
-            str(route.get("network") or route.get("destination") or ""),
-        )
+        gateway = str(route.get("gateway") or "")
+        destination = str(route.get("network") or route.get("destination") or "")
         if not gateway or destination not in ("", "0.0.0.0/0", "::/0") or route.get("table") not in (None, "", "main"):
             continue
         metric = route.get("metric") or DEFAULT_METRIC

@@ -7,10 +7,10 @@ from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding, format_path
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
+from talos_stacks.machineconfig.contracts.conversion import HOSTNAME
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.model import PATCH, Entry
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.releases.talos_features import (
     registers_worker_taints,
     uses_hostname_document,
@@ -19,7 +19,6 @@ from talos_stacks.machinery.releases.talos_features import (
 from talos_stacks.topology import Topology
 from talos_stacks.topology.role import worker_may_set
 
-_HOSTNAME = ("machine", "network", "hostname")
 _REGISTER_WITH_FQDN = ("machine", "kubelet", "registerWithFQDN")
 KERNEL_ARGUMENTS = ("machine", "install", "extraKernelArgs")
 USE_UKI_CMDLINE = ("machine", "install", "grubUseUKICmdline")
@@ -45,30 +44,24 @@ def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
 
     The other place is valid once a patch has deleted the contract's own.
     """
-    contract, name = node_patches.topology.versions.contract, node_patches.node.name
+    contract, since = node_patches.topology.versions.contract, uses_hostname_document.contract
     uses_document = uses_hostname_document(contract)
-    fields, documents = list(node_patches.v1alpha1_fields(*_HOSTNAME)), list(node_patches.of_kind("HostnameConfig"))
+    fields, documents = list(node_patches.v1alpha1_fields(*HOSTNAME)), list(node_patches.of_kind("HostnameConfig"))
     for part, entry in ((part, entry) for part, entry in fields if not entry.is_empty):
         if uses_document and documents:
-            message = (
-                f"{format_path(_HOSTNAME)} is not allowed from contract"
-                f" {uses_hostname_document.contract} on (using {contract})"
-            )
-            yield node_patches.finding(
-                part, entry, message, "remove it: the built-in patch 10-hostname sets HostnameConfig"
-            )
+            message = f"{format_path(HOSTNAME)} is not allowed from contract {since} on (using {contract})"
+            hint = "remove it: the built-in patch 10-hostname sets HostnameConfig"
+            yield node_patches.finding(part, entry, message, hint)
         elif entry.get(PATCH) is None and not _names_node(entry.text, node_patches):
-            yield node_patches.finding(part, entry, _hostname_mismatch(part.format_value(entry), name), "remove it")
+            yield _other_hostname(node_patches, part, entry)
     for part in documents:
         hostname = part.document.root.get("hostname")
         if not uses_document and not (fields and fields[-1][1].get(PATCH) is not None):
-            message = f"HostnameConfig requires contract {uses_hostname_document.contract} or later (using {contract})"
-            hint = f"remove it: the built-in patch 10-hostname sets {format_path(_HOSTNAME)}"
+            message = f"HostnameConfig requires contract {since} or later (using {contract})"
+            hint = f"remove it: the built-in patch 10-hostname sets {format_path(HOSTNAME)}"
             yield node_patches.finding(part, None, message, hint)
         elif hostname is not None and not _names_node(hostname.text, node_patches):
-            yield node_patches.finding(
-                part, hostname, _hostname_mismatch(part.format_value(hostname), name), "remove it"
-            )
+            yield _other_hostname(node_patches, part, hostname)
 
 
 def _names_node(hostname: str, node_patches: NodePatches) -> bool:
@@ -94,7 +87,7 @@ def check_hostname_auto(node_patches: NodePatches) -> Iterator[Finding]:
 
 def check_installer_image(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a different installer image, because the next upgrade would change the platform, extensions or version."""
-    installer = NodeFacts(node_patches.topology, node_patches.node).installer
+    installer = node_patches.facts.installer
     for part, entry in node_patches.fields("machine", "install", "image"):
         if entry.text.partition("@")[0] not in ("", installer):  # empty-unsets-nothing reports an empty value
             message = f"sets the installer image {part.format_value(entry)}, but the stack file specifies {installer}"
@@ -167,7 +160,7 @@ def check_worker_taints(node_patches: NodePatches) -> Iterator[Finding]:
     A worker can register with taints, and Talos 1.14 and later does this automatically. Talos leaves a taint alone
     that the Node already has.
     """
-    if registers_worker_taints(node_patches.topology.talos_of(node_patches.node)):
+    if registers_worker_taints(node_patches.talos):
         return
     for part, entry in _worker_map_entries(node_patches, "nodeTaints"):
         is_registered = str(entry.path[-1]) in _registered_taint_keys(node_patches)
@@ -234,5 +227,7 @@ def _control_plane_layers(topology: Topology) -> Set[str]:
     return {level for node in topology.controlplanes for level in layer_folders(topology, node)}
 
 
-def _hostname_mismatch(hostname: str, name: str) -> str:
-    return f"sets the hostname {hostname}, but the stack file names the node {name}"
+def _other_hostname(node_patches: NodePatches, part: PatchPart, entry: Entry) -> Finding:
+    name = node_patches.node.name
+    message = f"sets the hostname {part.format_value(entry)}, but the stack file names the node {name}"
+    return node_patches.finding(part, entry, message, "remove it")

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from ipaddress import ip_network
 from typing import Any
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form, Setting
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
@@ -18,7 +18,6 @@ from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.model import Entry, deletes_document
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
-from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.fields import mapping_at
 from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, ImageRef
 from talos_stacks.machinery.values import get
@@ -55,7 +54,7 @@ def check_overwritten_fields(patches: NodePatches) -> Iterator[Finding]:
     """Warn when a patch in all/ sets a value of the stack file, and a built-in patch for control planes undoes that."""
     if not patches.node.is_controlplane:
         return
-    for setting in SETTINGS[MANAGED_FIELD](NodeFacts(patches.topology, patches.node)):
+    for setting in SETTINGS[MANAGED_FIELD](patches.facts):
         form = setting.forms[0]
         entries = [*patches.fields(*map(str, form.path))] if setting.exact and form.document == MAIN else []
         own = [(part, entry) for part, entry in entries if not _is_built_in(part, setting) and entry.text]
@@ -158,7 +157,7 @@ def _normalize(path: Path, text: str) -> str:
     if path[-1] == "endpoint":
         return text.rstrip("/")
     if path[-1] in ("podSubnets", "serviceSubnets"):
-        return ", ".join(map(_network, text.split(", ")))
+        return ", ".join(str(parse_network(subnet) or subnet) for subnet in text.split(", "))
     # A custom CNI counts as "none": the stack file can only state that Talos does not install one.
     return "none" if path[-2:] == ("cni", "name") and text == "custom" else text
 
@@ -166,13 +165,6 @@ def _normalize(path: Path, text: str) -> str:
 def _tag(image: object) -> str:
     """Return the tag of an image reference, or "" if it has none."""
     return ImageRef.parse(str(image or "")).tag
-
-
-def _network(text: str) -> str:
-    try:
-        return str(ip_network(text, strict=False))
-    except ValueError:  # Talos's validation reports this
-        return text
 
 
 def _text(value: Any) -> str:

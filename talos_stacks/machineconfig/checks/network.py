@@ -3,19 +3,17 @@
 from collections.abc import Iterator
 
 from talos_stacks.findings import Finding, format_path
+from talos_stacks.machineconfig.addresses import parse_address, parse_interface
 from talos_stacks.machineconfig.checks.interfaces import (
     address_entries,
     interface_entries,
     named_interfaces,
-    parse_address,
-    parse_interface,
     vlan_id_of,
 )
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.model import PATCH, Entry
-from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machineconfig.version_changes.conditions import SEARCH_DOMAINS
 from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
 from talos_stacks.machinery.releases.talos_features import applies_dhcp_search_domains, keeps_empty_search_domains
@@ -44,26 +42,18 @@ def check_dhcp(node_patches: NodePatches) -> Iterator[Finding]:
     """
     if node_patches.node.custom_links:
         return
-    own, leases = node_patches.topology.interface_of(node_patches.node), node_patches.topology.platform.leases
+    own, leases = node_patches.interface, node_patches.topology.platform.leases
+    address = node_patches.node.address
     action, source = ("disables", "DHCP") if leases else ("enables", "the stack file")
     for part, entry, name in named_interfaces(node_patches):
         dhcp = entry.get("dhcp")
-        if (
-            name.text == own
-            and dhcp is not None
-            and not dhcp.is_empty
-            and (dhcp.text.lower() in TRUE_WORDS) is not leases
-        ):
-            message = (
-                f"{action} DHCP on {part.format_value(name)}, which gets {node_patches.node.address} from {source}"
-            )
+        if name.text == own and dhcp and not dhcp.is_empty and (dhcp.text.lower() in TRUE_WORDS) is not leases:
+            message = f"{action} DHCP on {part.format_value(name)}, which gets {address} from {source}"
             yield node_patches.finding(part, dhcp, message, "remove it")
-    facts = NodeFacts(node_patches.topology, node_patches.node)
+    facts = node_patches.facts
     for part in node_patches.of_kind("DHCPv4Config") if facts.has_link_documents and not leases else ():
         if part.document.name in (own, facts.addressed_link):
-            message = (
-                f"enables DHCP on {part.document.name}, which gets {node_patches.node.address} from the stack file"
-            )
+            message = f"enables DHCP on {part.document.name}, which gets {address} from the stack file"
             yield node_patches.finding(part, None, message, "remove it")
 
 
@@ -119,8 +109,7 @@ def _addresses(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
             yield from ((part, item) for item in address_entries(device))
     for part in node_patches.documents_with_kind:
         for item in part.document.root.items_at("addresses"):
-            address = item.get("address")
-            if address is not None:
+            if address := item.get("address"):
                 yield part, address
 
 
@@ -144,7 +133,7 @@ def check_custom_links(final: FinalConfig) -> Iterator[Finding]:
 
     Only a node with a static address needs the gateway.
     """
-    node, facts = final.node, NodeFacts(final.topology, final.node)
+    node, facts = final.node, final.facts
     if not node.custom_links:
         return
     links = list(link_settings(final.configuration))
@@ -165,7 +154,7 @@ def check_custom_links(final: FinalConfig) -> Iterator[Finding]:
 
 def check_empty_search_domains(node_patches: NodePatches) -> Iterator[Finding]:
     """Warn about an empty list of search domains that Talos drops, so that it does not clear those from DHCP."""
-    talos = node_patches.topology.talos_of(node_patches.node)
+    talos = node_patches.talos
     release = keeps_empty_search_domains.release
     for part, entry in node_patches.fields(*SEARCH_DOMAINS):
         if not isinstance(entry.node, SequenceNode) or entry.items:

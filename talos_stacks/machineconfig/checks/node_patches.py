@@ -9,9 +9,10 @@ from talos_stacks.machineconfig.model import Entry, Patch, PatchDocument, delete
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import is_marker, with_markers
 from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.fields import ALL_MAPPINGS, document_paths_of
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Link, Node, Topology, Version
 
 HIDDEN = "a secret value"
 """Shown instead of plaintext that looks like a secret."""
@@ -70,6 +71,26 @@ class NodePatches:
     node: Node
     patches: Sequence[Patch]
     _fields: dict[tuple[str, ...], list[tuple[PatchPart, Entry]]] = field(default_factory=dict, init=False, repr=False)
+
+    @cached_property
+    def talos(self) -> Version:
+        """The node's Talos version."""
+        return self.topology.talos_of(self.node)
+
+    @cached_property
+    def link(self) -> Link | None:
+        """The node's primary link, if the stack file describes it."""
+        return self.topology.link_of(self.node)
+
+    @cached_property
+    def interface(self) -> str | None:
+        """The name of the node's primary interface."""
+        return self.topology.interface_of(self.node)
+
+    @cached_property
+    def facts(self) -> NodeFacts:
+        """The values that the topology implies for the node."""
+        return NodeFacts(self.topology, self.node)
 
     @cached_property
     def all_parts(self) -> tuple[PatchPart, ...]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from ipaddress import ip_interface
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.addresses import parse_address
 from talos_stacks.machineconfig.checks.interfaces import (
     address_entries,
     interface_entries,
@@ -12,11 +13,11 @@ from talos_stacks.machineconfig.checks.interfaces import (
     link_uses,
     links_with_members,
     named_interfaces,
-    parse_address,
     vlan_id_of,
 )
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
+from talos_stacks.machineconfig.link_settings import bond_settings
 from talos_stacks.machineconfig.model import Entry
 from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.topology import Link
@@ -35,21 +36,29 @@ _DEFAULT_METRICS = ("", "0", "1024")
 """The spellings of the metric that Talos gives a route by default."""
 
 
-def _check_link_members(
-    node_patches: NodePatches, own: PatchPart, link: Entry, location: str, name: str | None
-) -> Iterator[Finding]:
-    """Report patches that reuse the primary link, or a member of its bond, in another link.
+@dataclass(frozen=True)
+class _PrimaryLink:
+    """The primary link in the built-in patch. ``holder`` has the node's address: the link itself, or its VLAN."""
 
-    ``own`` and ``link`` locate the primary link in the built-in patch. ``location`` and ``name`` identify the link or
-    VLAN that holds the node's address.
-    """
-    yield from _reused_members(node_patches, own, link)
+    part: PatchPart
+    entry: Entry
+    holder_part: PatchPart
+    holder: Entry
+
+    @property
+    def location(self) -> str:
+        return self.holder_part.location_of(self.holder)
+
+
+def _check_link_members(node_patches: NodePatches, primary: _PrimaryLink) -> Iterator[Finding]:
+    """Report patches that reuse the primary link, or a member of its bond, in another link."""
+    yield from _reused_members(node_patches, primary.part, primary.entry)
     for part, parent, members in links_with_members(node_patches):
-        for port in members if part is not own else ():
-            if port.text == name:
+        for port in members if part is not primary.part else ():
+            if port.text == _holder_name(node_patches):
                 is_routed = part.document.kind == "VRFConfig"
                 effect = "its routes leave the main table" if is_routed else "it loses its own address"
-                message = f"adds the primary link ({location}) to {parent}, so {effect}"
+                message = f"adds the primary link ({primary.location}) to {parent}, so {effect}"
                 yield node_patches.finding(part, port, message, _HINT)
 
 
@@ -93,7 +102,7 @@ def _member_aliases(node_patches: NodePatches, ports: set[str]) -> Iterator[tupl
 
     Talos skips an alias that matches several links, unless its name is a pattern (network/link_alias_config.go).
     """
-    link = node_patches.topology.link_of(node_patches.node)
+    link = node_patches.link
     if link is None or link.bond is None:
         return
     for name, (part, match) in link_aliases(node_patches).items():
@@ -121,33 +130,17 @@ def _separate_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entr
             yield part, name
 
 
-@dataclass(frozen=True)
-class _PrimaryLink:
-    """The primary link in the built-in patch. ``holder`` has the node's address: the link itself, or its VLAN."""
-
-    part: PatchPart
-    entry: Entry
-    holder_part: PatchPart
-    holder: Entry
-
-    @property
-    def location(self) -> str:
-        return self.holder_part.location_of(self.holder)
-
-
 def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a patch that changes the MTU, bond, address, default route or DHCP of the link with the node's address.
 
     It also rejects disabling that link, making it a member of another link, and reusing a member of its bond.
     """
-    primary, link = _find_primary_link(node_patches), node_patches.topology.link_of(node_patches.node)
+    primary, link = _find_primary_link(node_patches), node_patches.link
     if primary is None or node_patches.node.custom_links:
         return
-    yield from _check_link_members(
-        node_patches, primary.part, primary.entry, primary.location, _holder_name(node_patches)
-    )
+    yield from _check_link_members(node_patches, primary)
     for part, entry, name in _named_links(node_patches):
-        is_the_link = name.text == node_patches.topology.interface_of(node_patches.node)
+        is_the_link = name.text == node_patches.interface
         if entry in (primary.entry, primary.holder) or not (is_the_link or name.text == _holder_name(node_patches)):
             continue
         ignored = f"makes Talos ignore the primary link ({primary.location}), leaving it without an address"
@@ -164,7 +157,7 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
             if link is not None and link.vlan is not None:
                 mtu = link.vlan.mtu or link.mtu or DEFAULT_MTU
                 yield from _mtu_findings(node_patches, primary.location, part, holder, mtu, "the link's vlan.mtu")
-                address = _node_cidr(node_patches)
+                address = node_patches.facts.address_with_prefix
                 message = (
                     f"enables DHCP on the primary link ({primary.location}), which gets {address} from the stack file"
                 )
@@ -184,9 +177,9 @@ def _named_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, 
 
 def _find_primary_link(node_patches: NodePatches) -> _PrimaryLink | None:
     """Find the first entry that assigns the node's address, or the link's first entry if DHCP assigns it."""
-    address, leases, link = _node_cidr(node_patches), node_patches.topology.platform.leases, None
+    address, leases, link = node_patches.facts.address_with_prefix, node_patches.topology.platform.leases, None
     for part, entry, name in _named_links(node_patches):
-        if name.text == node_patches.topology.interface_of(node_patches.node):
+        if name.text == node_patches.interface:
             link = link or (part, entry)
         for holder in _holders(node_patches, part, entry, name.text):
             if link is not None and (leases or address in {item.text for item in address_entries(holder)}):
@@ -196,7 +189,7 @@ def _find_primary_link(node_patches: NodePatches) -> _PrimaryLink | None:
 
 def _holders(node_patches: NodePatches, part: PatchPart, entry: Entry, name: str) -> list[Entry]:
     """Return the parts of a link's entry that can hold the node's address."""
-    link = node_patches.topology.link_of(node_patches.node)
+    link = node_patches.link
     if name == _holder_name(node_patches):
         return [entry]
     if part.document.kind or link is None or link.vlan is None or name != link.name:
@@ -206,15 +199,8 @@ def _holders(node_patches: NodePatches, part: PatchPart, entry: Entry, name: str
 
 def _holder_name(node_patches: NodePatches) -> str | None:
     """Return Talos's name for the link that holds the node's address."""
-    link, interface = (
-        node_patches.topology.link_of(node_patches.node),
-        node_patches.topology.interface_of(node_patches.node),
-    )
-    return vlan_name(link.name, link.vlan.id) if link is not None and link.vlan is not None else interface
-
-
-def _node_cidr(node_patches: NodePatches) -> str:
-    return node_patches.topology.with_prefix(node_patches.node.address)
+    link = node_patches.link
+    return vlan_name(link.name, link.vlan.id) if link and link.vlan else node_patches.interface
 
 
 def _mtu_findings(
@@ -233,7 +219,7 @@ def _bond_findings(
     bond = entry if part.document.kind else entry.get("bond")
     if bond is None or link.bond is None:
         return
-    options = link.bond.model_dump(by_alias=True, exclude_none=True, exclude={"members"})
+    options = bond_settings(link.bond)
     options["bondMode"] = options["mode"]
     for option in bond.keys:
         key = str(option.path[-1])
@@ -252,11 +238,11 @@ def _address_findings(
         if address is None or address.version == 6:
             continue
         is_in_node_network = address != node_patches.node.address and node_patches.topology.network.network_of(address)
-        if is_in_node_network or str(ip_interface(item.text)) == _node_cidr(node_patches):
+        if is_in_node_network or str(ip_interface(item.text)) == node_patches.facts.address_with_prefix:
             continue
         message = (
             f"adds {part.format_value(item)} to the primary link ({primary.location}),"
-            f" which has {_node_cidr(node_patches)}"
+            f" which has {node_patches.facts.address_with_prefix}"
         )
         yield node_patches.finding(part, item, message, "remove it, or put it on another interface or VLAN")
 
@@ -278,9 +264,8 @@ def _default_route_findings(
         for other_family, gateway in _default_gateways(holder):
             if other_family == family and gateway.text != first.text:
                 message = (
-                    f"adds a second default route via {part.format_value(gateway)} to the"
-                    f" primary link ({primary.location}),"
-                    f" whose gateway is {first.text}"
+                    f"adds a second default route via {part.format_value(gateway)} to the primary link"
+                    f" ({primary.location}), whose gateway is {first.text}"
                 )
                 hint = "set the gateway in the stack file instead, or give the route a metric above 1024"
                 yield node_patches.finding(part, gateway, message, hint)
@@ -291,8 +276,7 @@ def _default_gateways(holder: Entry) -> Iterator[tuple[int, Entry]]:
     for route in holder.items_at("routes"):
         network, gateway = route.get("network") or route.get("destination"), route.get("gateway")
         metric = route.get("metric")
-        is_default = (network is None or network.text in _DEFAULT_DESTINATIONS) and (
-            not metric or metric.text in _DEFAULT_METRICS
-        )
-        if is_default and gateway is not None and (address := parse_address(gateway.text)):
+        is_default = network is None or network.text in _DEFAULT_DESTINATIONS
+        has_default_metric = metric is None or metric.text in _DEFAULT_METRICS
+        if is_default and has_default_metric and gateway is not None and (address := parse_address(gateway.text)):
             yield address.version, gateway

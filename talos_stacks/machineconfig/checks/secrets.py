@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import lru_cache
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.config_images import kubernetes_images
@@ -46,11 +47,7 @@ def check_machine_secrets(node_patches: NodePatches) -> Iterator[Finding]:
                 continue
             if part.document.kind == ENCRYPTION_KIND:  # this document lists keys, and a patch may add more
                 continue
-            display_path = (
-                format_config_path(part.document.qualified_name, entry.path)
-                if part.document.kind
-                else format_config_path(MAIN, path)
-            )
+            display_path = format_config_path(part.document.qualified_name, entry.path if part.document.kind else path)
             message = f"{display_path} is a machine secret, which the stack manages"
             hint = f"remove it; to use your own, import a secrets.yaml that has {key} (secrets.importFrom)"
             if path == _AESCBC_KEY:
@@ -116,9 +113,9 @@ def _json_patch_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Ite
             for pointer in filter(None, (item.get("path"), item.get("from"))):
                 parts = tuple(pointer.text.removeprefix("/").split("/"))
                 value = item.get("value", *path[len(parts) :])
-                if parts[: len(path)] == path:
+                if is_within(parts, path):
                     yield part, item
-                elif parts == path[: len(parts)] and value is not None and pointer.path[-1] == "path":
+                elif is_within(path, parts) and value is not None and pointer.path[-1] == "path":
                     yield part, value
 
 

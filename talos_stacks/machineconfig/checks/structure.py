@@ -214,7 +214,7 @@ def _is_delete(key: Node, value: Node) -> bool:
 
 def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a document whose kind or apiVersion the node's Talos release does not support."""
-    release = release_of(str(node_patches.topology.talos_of(node_patches.node)))
+    release = release_of(str(node_patches.talos))
     for part in node_patches.parts:
         kind, version = part.document.root.get("kind"), part.document.root.get("apiVersion")
         if kind is None or version is None:
@@ -229,7 +229,7 @@ def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
             message = f"unsupported apiVersion {part.format_value(version)} for {part.title}"
             yield node_patches.finding(part, version, message, "use apiVersion: v1alpha1")
         elif release < struct.since and kind.text != "HostnameConfig":  # host-name has a more specific message
-            since, running = f"{struct.since[0]}.{struct.since[1]}", node_patches.topology.talos_of(node_patches.node)
+            since, running = f"{struct.since[0]}.{struct.since[1]}", node_patches.talos
             message = f"{kind.text} requires Talos {since}, but the node runs {running}"
             instead = f"use {' or '.join(fields)}" if (fields := _equivalent_fields(part)) else "remove it"
             yield node_patches.finding(part, kind, message, f"{instead}, or upgrade to Talos v{since}.0 or later")
@@ -237,7 +237,7 @@ def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
 
 def _untested_note(node_patches: NodePatches) -> str:
     """Explain that a field of an untested release is an error, because patches are merged by the schema."""
-    is_untested = node_patches.topology.talos_of(node_patches.node).contract == NEXT_TALOS
+    is_untested = node_patches.talos.contract == NEXT_TALOS
     return f" (what Talos {NEXT_TALOS} adds needs a newer talos-stacks)" if is_untested else ""
 
 
@@ -267,9 +267,8 @@ def check_patch_directives(node_patches: NodePatches) -> Iterator[Finding]:
         for entry in part.document.root.walk() if PATCH in part.patch.text else ():
             if entry.path[-1:] == (PATCH,) and entry.text != DELETE:
                 message = f"unknown directive {PATCH}: {part.format_value(entry) or 'a map or a list'}"
-                yield node_patches.finding(
-                    part, entry, message, "use $patch: delete to delete, or remove $patch to merge"
-                )
+                hint = "use $patch: delete to delete, or remove $patch to merge"
+                yield node_patches.finding(part, entry, message, hint)
 
 
 def check_value_types(node_patches: NodePatches) -> Iterator[Finding]:
@@ -298,7 +297,7 @@ def _is_secret_placeholder(part: PatchPart, problem: ConfigProblem) -> bool:
 
 def _decode_problems(node_patches: NodePatches) -> Iterator[tuple[PatchPart, ConfigProblem, bool]]:
     """Yield each decoding problem, and whether it is an unknown key."""
-    release = release_of(str(node_patches.topology.talos_of(node_patches.node)))
+    release = release_of(str(node_patches.talos))
     for part in node_patches.parts:
         yield from ((part, *problem) for problem in _decode_document(part.patch.text, part.index, release))
 

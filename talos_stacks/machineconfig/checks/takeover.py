@@ -19,7 +19,7 @@ _MIN_PEERS = 2
 
 def check_etcd_version(final: FinalConfig) -> Iterator[Finding]:
     """Reject a migration unless Talos's etcd has the same minor version as kubeadm's etcd, or the next one."""
-    topology, talos = final.topology, final.topology.talos_of(final.node)
+    topology, talos = final.topology, final.talos
     if topology.kubeadm is None or not final.node.is_controlplane or final.find("cluster", "etcd", "image"):
         return
     if problem := kubeadm_etcd_error(talos, topology.versions.kubernetes):

@@ -97,7 +97,7 @@ def _client_version(program: str) -> tuple[int, int]:
 
 
 def _required_version(final: FinalConfig) -> tuple[int, int]:
-    version = final.topology.talos_of(final.node)
+    version = final.talos
     return version.major, version.minor
 
 

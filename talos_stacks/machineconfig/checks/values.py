@@ -53,9 +53,8 @@ def check_null_values(node_patches: NodePatches) -> Iterator[Finding]:
     for part in node_patches.parts:
         for entry in _nulls(part.patch.text, part.index):
             message = f"{format_path(entry.path)}: {entry.text} has no effect and does not delete the key"
-            yield node_patches.finding(
-                part, entry, message, "use {$patch: delete} to delete the key, or remove the line"
-            )
+            hint = "use {$patch: delete} to delete the key, or remove the line"
+            yield node_patches.finding(part, entry, message, hint)
 
 
 @lru_cache(maxsize=8192)
@@ -72,13 +71,12 @@ def _nulls(text: str, index: int) -> tuple[Entry, ...]:
 
 def _decoded_value(entry: Entry, kind: Type) -> str:
     text = _plain(entry)
-    if isinstance(kind, Scalar) and kind.name not in _NUMBERS:
-        return ""
-    if not isinstance(kind, Scalar | AnyMap):
+    is_number = isinstance(kind, Scalar) and kind.name in _NUMBERS
+    if not (is_number or isinstance(kind, AnyMap)):
         return ""
     if _OCTAL.fullmatch(text):
         return str(int(text.replace("_", ""), 8))
-    if not isinstance(kind, AnyMap):
+    if is_number:
         return ""
     stamp = normalize_timestamp(text)
     if stamp is not None:
@@ -183,7 +181,7 @@ def _ignored_values(text: str) -> tuple[tuple[str, Entry, _Steps], ...]:
 
 
 def _walk(kind: Type, entry: Entry, steps: _Steps) -> Iterator[tuple[Entry, _Steps]]:
-    if isinstance(entry.node, ScalarNode) and is_null(entry.node):  # null-deletes-nothing reports this
+    if _is_null(entry.node):  # null-deletes-nothing reports this
         return
     if _is_empty_collection(entry.node):
         yield entry, steps
@@ -221,10 +219,8 @@ def _in_struct(kind: Struct, entry: Entry, steps: _Steps) -> Iterator[tuple[Entr
         field = fields.get(_key(child))
         if field is None or field.name in invalid or field.replaces:
             continue
-        if isinstance(field.type, Struct) and _is_empty_collection(
-            child.node
-        ):  # an empty section, to be filled in later
-            continue
+        if isinstance(field.type, Struct) and _is_empty_collection(child.node):
+            continue  # an empty section, to be filled in later
         if not isinstance(field.type, Scalar):
             yield from _walk(field.type, child, (*steps, field.name))
         elif (

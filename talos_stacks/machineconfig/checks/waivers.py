@@ -81,11 +81,8 @@ def _is_duplicate_on_node(finding: Finding, other: Finding) -> bool:
     here, there = finding.location, other.location
     if here.nodes != there.nodes or finding.check == other.check:
         return False
-    if other.check == MANAGED_FIELD and there.path == (
-        "machine",
-        "type",
-    ):  # Talos validated it as the wrong machine type
-        return finding.check == TALOS_REJECTS
+    if other.check == MANAGED_FIELD and there.path == ("machine", "type"):
+        return finding.check == TALOS_REJECTS  # Talos validated it as the wrong machine type
     if other.check == CONTRACT_FORMAT:  # Talos reports the document and the whole section
         is_same_section = here.document == there.document and _is_within(there, here)
         return finding.check == TALOS_REJECTS and (is_same_section or (there.document,) in finding.also)
@@ -182,7 +179,7 @@ def check_narrow_waivers(
 def waiver_path(finding: Finding) -> str:
     """Return the ``path`` of a waiver for a finding. List indexes are left out, because entries can move."""
     location = finding.location
-    return format_config_path(location.document or MAIN, tuple(key for key in location.path if isinstance(key, str)))
+    return format_config_path(location.document or MAIN, without_indexes(location.path))
 
 
 def _is_narrow(waiver: Waiver) -> bool:

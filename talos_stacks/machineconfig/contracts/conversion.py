@@ -4,7 +4,6 @@ Covers Talos 1.10 to 1.14. ``MOVED_FIELDS`` says where each field goes, and name
 """
 
 import base64
-import binascii
 import hashlib
 import posixpath
 import re
@@ -131,7 +130,7 @@ def _decode_pem(value: Any) -> str:
     """Return the PEM text that a v1alpha1 field has in base64. Raises NotMechanicalError."""
     try:
         return base64.b64decode(_as_text(value), validate=True).decode()
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise NotMechanicalError from None
 
 
@@ -141,7 +140,7 @@ def _key_pair(value: Any) -> dict[str, str]:
     return {new: _decode_pem(pair[old]) for old, new in (("crt", "cert"), ("key", "key")) if pair.get(old)}
 
 
-def _convert_interface(value: Any, _: Path) -> Iterator[Put]:
+def _interface(_row: MovedField, value: Any, _: Path) -> Iterator[Put]:
     """Yield the documents for one interface, with its ports, VLANs, DHCP client and VIP."""
     device = _as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
     _as_public({key: item for key, item in device.items() if key != "wireguard"})
@@ -475,7 +474,7 @@ _CONVERSIONS: Mapping[str, _Conversion] = {
     "entry": _named(),
     "external-manifest": lambda _row, url, _path: [_external_manifest(url)],
     "hostname": _hostname,
-    "interface": lambda _row, value, path: _convert_interface(value, path),
+    "interface": _interface,
     "kube-prism": _kube_prism,
     "kubelet-mount": _kubelet_mount,
     "map": lambda row, value, _: copies(row.kind, value, row.keys),

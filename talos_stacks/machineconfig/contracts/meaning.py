@@ -130,8 +130,10 @@ def meaning(documents: Documents) -> Meaning:
     else:
         _normalize_worker(result)
     normalize_masks(result, is_control_plane=_is_control_plane(documents))
-    for step in _STEPS:
-        step(result)
+    _name_links_by_selector(result)
+    _name_manifests_by_url(result)
+    _normalize_mirrors(result)
+    _normalize_disks(result)
     return {title: _pruned({**_DEFAULTS.get(kind_of(title), {}), **values}) for title, values in result.items()}
 
 
@@ -292,14 +294,6 @@ def _sorted_terms(expression: str | None) -> str:
     if not expression or "||" in expression or "?" in expression:
         return expression or ""
     return " && ".join(sorted(set(expression.split(" && ")) - {REAL_DISK_CEL}))
-
-
-_STEPS: tuple[Callable[[Meaning], None], ...] = (
-    _name_links_by_selector,
-    _name_manifests_by_url,
-    _normalize_mirrors,
-    _normalize_disks,
-)
 
 
 def _pruned(values: Mapping[str, Any]) -> dict[str, Any]:

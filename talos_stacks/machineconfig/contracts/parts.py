@@ -7,6 +7,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from functools import cached_property
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
 from talos_stacks.machinery.checks.cross_document import conflicting_fields
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS
@@ -34,8 +35,7 @@ class Part:
 
     def has(self, path: Path) -> bool:
         """Return whether a value belongs to the part. The Node's settings move out of the kubelet's in any case."""
-        is_within = any(path[: len(field)] == field for field in self.paths)
-        return is_within and path[:3] not in conflicting_fields("KubeNodeConfig")
+        return is_within(path, *self.paths) and path[:3] not in conflicting_fields("KubeNodeConfig")
 
 
 _RESOLVER = tuple(row.field for row in MOVED_FIELDS if row.kind == "ResolverConfig")

@@ -5,6 +5,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.conversion import Move, Put, convert, put_into
 from talos_stacks.machineconfig.contracts.manual import ManualStep, is_rejected, manual_steps
@@ -18,11 +19,11 @@ from talos_stacks.machinery.documents import V1ALPHA1_KIND
 from talos_stacks.machinery.releases.talos_features import uses_hostname_document
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
-from talos_stacks.machinery.yaml.editing import Comments, comments_of, dump_commented, excerpt_of, remove_value
+from talos_stacks.machinery.yaml.editing import comments_of, dump_commented, excerpt_of, remove_value
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode, ScalarNode, scalar_value
-from talos_stacks.machinery.yaml.spans import line_end, read_spans
+from talos_stacks.machinery.yaml.spans import Comments, line_end, read_spans
 
 _NOTE = "{# `talos-stacks raise-contract` removes the second form once no stack needs it. #}\n"
 _START = re.compile(re.escape(_NOTE) + r"\{% if cluster\.versions\.contract\.minor >= (\d+) %\}\n")
@@ -119,7 +120,7 @@ def _write_documents(text: str, values: Mapping[str, Any], moves: list[Move]) ->
             document.excerpts.add(put.key)
     for path, comments in comments_of(text).items():
         below = ((*path, *rest) for rest, _ in leaves(_value_or_none(values, path)))
-        if all(any(_starts_with(leaf, move.source) for move in moves) for leaf in below):
+        if all(any(is_within(leaf, move.source) for move in moves) for leaf in below):
             _move_comments(path, comments, puts, documents)
     return [(item.values["kind"], dump_commented(item.values, item.comments)) for item in documents.values()]
 
@@ -127,21 +128,17 @@ def _write_documents(text: str, values: Mapping[str, Any], moves: list[Move]) ->
 def _move_comments(path: Path, own: Comments, puts: list[tuple[Path, Put]], documents: Mapping[str, _Document]) -> None:
     """Attach the comments of a removed entry to its copy, or else to the nearest thing that replaces it."""
     for source, put in puts:
-        if put.below is not None and _starts_with(path, origin := (*source, *put.below)):
+        if put.below is not None and is_within(path, origin := (*source, *put.below)):
             document, inner = documents[put.title], path[len(origin) :]
             if put.key not in document.excerpts:
                 document.annotate((*put.key, *inner), *own.above, beside=own.beside)
             elif not inner:
                 document.annotate(put.key, *own.above)
             return
-    related = [(source, put) for source, put in puts if _starts_with(path, source) or _starts_with(source, path)]
-    named = [put for source, put in related if _starts_with(path, source) and put.key and put.key[-1] in path[-2:]]
+    related = [(source, put) for source, put in puts if is_within(path, source) or is_within(source, path)]
+    named = [put for source, put in related if is_within(path, source) and put.key and put.key[-1] in path[-2:]]
     if nearest := next(iter((*named, *(put for _, put in related))), None):
         documents[nearest.title].annotate(nearest.key if named else _TOP, *own.above, *filter(None, [own.beside]))
-
-
-def _starts_with(path: Path, prefix: Path) -> bool:
-    return path[: len(prefix)] == prefix
 
 
 def _value_or_none(values: Mapping[str, Any], path: Path) -> Any:

@@ -1,6 +1,6 @@
 """Compare what each node's config means under two contracts."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from talos_stacks.core.trees import is_within
@@ -56,14 +56,9 @@ class Difference:
 
 def meanings_of(plan: Plan) -> dict[str, Meaning]:
     """Return the meaning of each config that can be built, by node name."""
-    return dict(_meanings(plan))
-
-
-def _meanings(plan: Plan) -> Iterator[tuple[str, Meaning]]:
-    for node in plan.topology.nodes:
-        final = node.name in plan.patches and build_shared_config(plan.topology, node, plan.patches[node.name])
-        if isinstance(final, FinalConfig):
-            yield node.name, meaning(final.documents)
+    nodes = (node for node in plan.topology.nodes if node.name in plan.patches)
+    finals = (build_shared_config(plan.topology, node, plan.patches[node.name]) for node in nodes)
+    return {final.node.name: meaning(final.documents) for final in finals if isinstance(final, FinalConfig)}
 
 
 def find_differences(old: Mapping[str, Meaning], new: Mapping[str, Meaning]) -> list[Difference]:

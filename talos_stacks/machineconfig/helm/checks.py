@@ -50,9 +50,8 @@ def floating_images(name: str, rendering: Sequence[ManifestObject]) -> Iterator[
     """Report each image that has no tag, or the tag `latest`."""
     for document in rendering:
         for image in dict.fromkeys(document.floating_images):
-            yield chart_finding(
-                name, f"{document.name} runs {image}, which is not pinned", "give it a fixed tag", "values"
-            )
+            message = f"{document.name} runs {image}, which is not pinned"
+            yield chart_finding(name, message, "give it a fixed tag", "values")
 
 
 def skipped_upgrade_hooks(name: str, previous_version: str, hooks: Sequence[str]) -> Finding:
@@ -67,14 +66,12 @@ def lost_secrets(name: str, chart: Chart, text: str) -> Iterator[Finding]:
     for secret in sorted(chart.secrets):
         if secret_placeholder(secret) not in text:
             hint = "remove it, or point the chart at a Secret that you define in a manifests folder"
-            yield chart_finding(
-                name, f"uses the secret {secret}, but the chart ignores or transforms it", hint, "values"
-            )
+            message = f"uses the secret {secret}, but the chart ignores or transforms it"
+            yield chart_finding(name, message, hint, "values")
     if has_encoded_placeholder(text):
         hint = "point the chart at a Secret that you define in a manifests folder"
-        yield chart_finding(
-            name, "encodes a secret together with other text, so its value cannot be substituted", hint, "values"
-        )
+        message = "encodes a secret together with other text, so its value cannot be substituted"
+        yield chart_finding(name, message, hint, "values")
 
 
 _INSTALL = frozenset(("pre-install", "post-install"))

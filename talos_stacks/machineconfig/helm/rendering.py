@@ -1,7 +1,6 @@
 """Render a chart with Helm, and normalize its objects for storage. Helm only receives placeholders, never a secret."""
 
 import base64
-import binascii
 import hashlib
 import json
 import os
@@ -155,20 +154,16 @@ def normalize_chart(chart: Chart, rendering: Sequence[ManifestObject]) -> str:
     cluster_scoped = cluster_scoped_kinds(document.value for document in rendering)
     placeholders = {name: secret_placeholder(name) for name in chart.secrets}
     texts = [*_missing_namespace(chart, rendering)]
-    texts += (
-        substitute_secrets(
-            _add_namespace(_decode_placeholders(document), chart.namespace, cluster_scoped), placeholders
-        )
-        for document in rendering
-    )
+    for document in rendering:
+        text = _add_namespace(_decode_placeholders(document), chart.namespace, cluster_scoped)
+        texts.append(substitute_secrets(text, placeholders))
     return "---\n".join(f"{text.strip(chr(10))}\n" for text in texts)
 
 
 def _missing_namespace(chart: Chart, rendering: Sequence[ManifestObject]) -> Iterator[str]:
     """Yield the release's Namespace if it is missing. Helm would create it, but Talos only applies the manifest."""
-    if chart.namespace in BUILT_IN_NAMESPACES or f"Namespace {chart.namespace}" in {
-        document.name for document in rendering
-    }:
+    is_defined = any(document.name == f"Namespace {chart.namespace}" for document in rendering)
+    if is_defined or chart.namespace in BUILT_IN_NAMESPACES:
         return
     labels = {"pod-security.kubernetes.io/enforce": chart.pod_security} if chart.pod_security else {}
     metadata = {"name": chart.namespace, **({"labels": labels} if labels else {})}
@@ -206,5 +201,5 @@ def _decode_placeholders(document: ManifestObject) -> str:
 def _decode_base64(value: Any) -> str:
     try:
         return base64.b64decode(str(value), validate=True).decode()
-    except (binascii.Error, UnicodeDecodeError, ValueError):
+    except ValueError:
         return ""

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machineconfig.diff import Change, is_redacted
 from talos_stacks.machineconfig.final_config import argument_sources, generate_args
@@ -46,7 +47,7 @@ class SourceLookup:
         if change.kind != "removed":
             return origins.origin(change.document, change.path)
         deletions = (entry for entry in origins.removed if entry[0] == change.document)
-        return next((steps[-1].origin for _, path, steps in deletions if change.path[: len(path)] == path), None)
+        return next((steps[-1].origin for _, path, steps in deletions if is_within(change.path, path)), None)
 
     def table_of(self, name: str) -> dict[str, Mapping[str, list[str]]]:
         """Return a node's ``origins_table``, which is empty if its config cannot be traced."""

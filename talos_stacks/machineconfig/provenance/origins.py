@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 from typing import Any
 
-from talos_stacks.core.trees import once_per_object
+from talos_stacks.core.trees import is_within, once_per_object
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import Path, format_config_path, leaves, locate_field, title_of, value_at
 from talos_stacks.machineconfig.provenance.trace import (
@@ -78,7 +78,7 @@ class Origins:
             deletions = [
                 steps
                 for document, removed_path, steps in self.removed
-                if document == title and removed_path[: len(path)] == path
+                if document == title and is_within(removed_path, path)
             ]
             return deletions[-1][-1].origin if deletions else None
 

@@ -251,7 +251,7 @@ class NodeFacts:
         endpoints = self.topology.remote_access.talos_endpoints if self.node.is_controlplane else ()
         peers = {address for node in self.topology.controlplanes for address in node.addresses}
         hosts = [endpoint.host for endpoint in endpoints if endpoint.address not in peers]
-        return tuple(_unique([*self.node.addresses, *self.topology.platform.gateway_addresses, *hosts]))
+        return _unique([*self.node.addresses, *self.topology.platform.gateway_addresses, *hosts])
 
     @property
     def api_server_cert_sans(self) -> tuple[str, ...]:

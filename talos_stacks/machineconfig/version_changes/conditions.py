@@ -113,7 +113,7 @@ def filesystems_with_default_mount(final: FinalConfig) -> list[Document]:
 def inherits_search_domains(final: FinalConfig) -> bool:
     """Return whether the node runs DHCPv4, and sets no search domains."""
     domains = final.find(*SEARCH_DOMAINS)
-    is_cleared = domains == [] and keeps_empty_search_domains(final.topology.talos_of(final.node))
+    is_cleared = domains == [] and keeps_empty_search_domains(final.talos)
     return not (domains or is_cleared) and uses_dhcp(final)
 
 

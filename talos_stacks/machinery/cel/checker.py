@@ -136,7 +136,6 @@ BOOL: Type = ("bool",)
 _NULLABLE = frozenset(("null", "dyn", "optional", "duration", "timestamp", *_MESSAGES))
 _TOKEN = re.compile(r"\w+|[(),]")
 
-__all__ = ["DISK", "LINK", "MEMBER", "OOM_RANKING", "OOM_TRIGGER", "VOLUME", "Context", "expression_problem"]
 
 _TYPES = frozenset(("bool", "bytes", "double", "int", "list", "map", "null_type", "string", "type", "uint"))
 _MAX_QUOTE = 300  # characters

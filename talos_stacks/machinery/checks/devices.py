@@ -1,7 +1,6 @@
 """Validate ``machine.network``: interfaces, bonds, bridges, VLANs, WireGuard and KubeSpan."""
 
 import base64
-import binascii
 from collections.abc import Iterator, Mapping
 
 from talos_stacks.findings import Path
@@ -144,7 +143,7 @@ def is_wireguard_key(text: str) -> bool:
     """Return whether a string is 32 bytes encoded in base64."""
     try:
         return len(base64.b64decode(text, validate=True)) == 32
-    except (binascii.Error, ValueError):
+    except ValueError:
         return False
 
 

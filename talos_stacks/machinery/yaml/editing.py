@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from talos_stacks.core.trees import children
+from talos_stacks.core.trees import children, is_within
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.emit import format_scalar
@@ -15,21 +15,8 @@ from talos_stacks.machinery.yaml.spans import Comments, Span, line_end, line_sta
 
 WIDTH = 116
 _NOT_IN_BRACKETS = re.compile(r"[,\[\]{}\n#]|^[?:]|:$")
-
-__all__ = [
-    "Comments",
-    "Excerpt",
-    "comments_of",
-    "dump_commented",
-    "excerpt_of",
-    "expand_aliases",
-    "remove_value",
-    "set_value",
-]
-
 _FLOW_WIDTH = 80
 _FLOW_UNSAFE = re.compile(r"[,\[\]{}\n]|^[?:]|:$")
-
 _REMOVED = object()
 
 
@@ -169,7 +156,7 @@ def remove_value(text: str, path: Path, *, document: int = 0) -> str:
             return text[: span.head] + text[siblings[index + 1].head :]
         return text[: siblings[index - 1].end] + text[span.end :]
     owned = owned_comments(text, roots, document)
-    starts = [match.start() for owner, match in owned if owner.path[: len(span.path)] == span.path]
+    starts = [match.start() for owner, match in owned if is_within(owner.path, span.path)]
     return text[: line_start(text, min([span.head, *starts]))] + text[end:]
 
 

@@ -1,7 +1,6 @@
 """Resolve a YAML scalar to a tag and a value as Talos's parser does, regardless of the target field."""
 
 import base64
-import binascii
 import re
 from functools import lru_cache
 from itertools import chain, islice
@@ -175,6 +174,6 @@ def _parse_float(text: str) -> tuple[str, Any]:
 def _decode_binary(node: ScalarNode) -> str:
     try:
         data = base64.b64decode(re.sub(r"[\r\n]", "", node.value), validate=True)
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise node_error(node, "the value does not match its tag !!binary") from None
     return data.decode("utf-8", "surrogateescape")

@@ -14,7 +14,8 @@ from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery.values import get
-from talos_stacks.machinery.yaml.editing import Comments, comments_of
+from talos_stacks.machinery.yaml.editing import comments_of
+from talos_stacks.machinery.yaml.spans import Comments
 from talos_stacks.migration.sources import Source
 from talos_stacks.migration.sources.rendered import (
     images_near,

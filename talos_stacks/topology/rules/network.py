@@ -118,9 +118,8 @@ def check_shared_addresses(topology: Topology) -> Iterator[Finding]:
         if address in owners:
             label, index = next(label for key, label in _ADDRESS_LABELS.items() if key in loc), owners[address]
             message = f"is also the address of {topology.nodes[index].name}"
-            yield Finding.at(
-                loc, address, message, f"give {label} an address that no node has", (_address_path(index),)
-            )
+            hint = f"give {label} an address that no node has"
+            yield Finding.at(loc, address, message, hint, also=(_address_path(index),))
     for vip in topology.network.vips:
         if vip in topology.network.gateways:
             yield Finding.at(("network", "vip"), vip, "is also the gateway", "give the VIP a free address")
@@ -148,6 +147,14 @@ def _servers(topology: Topology) -> Iterator[tuple[Path, object]]:
     for loc, site in topology.sites:
         yield from (((*loc, "nameservers", index), address) for index, address in enumerate(site.nameservers))
         yield from (((*loc, "timeServers", index), host) for index, host in enumerate(site.time_servers))
+
+
+def _targets(topology: Topology) -> Iterator[tuple[Path, object, IPv4Address | IPv6Address]]:
+    """Yield each shared address, server and endpoint that is an IP address: its path, its value and that address."""
+    endpoint = topology.endpoint_given
+    for loc, target in (*_shared(topology), *_servers(topology), (("endpoint",), endpoint and endpoint.host)):
+        if address := _parse_address(target):
+            yield loc, target, address
 
 
 def _parse_address(target: object) -> IPv4Address | IPv6Address | None:
@@ -210,12 +217,10 @@ def check_loopback_servers(topology: Topology) -> Iterator[Finding]:
     """
     if all(subnet.is_loopback for subnet in topology.network.nodes):
         return
-    endpoint = topology.endpoint_given
-    for loc, target in (*_shared(topology), *_servers(topology), (("endpoint",), endpoint and endpoint.host)):
-        address = _parse_address(target)
-        if address and address.is_loopback:
+    for loc, target, address in _targets(topology):
+        if address.is_loopback:
             yield Finding.at(loc, target, "is a loopback address", "use an address that all nodes can reach")
-        elif address and address.is_link_local and loc == ("endpoint",):
+        elif address.is_link_local and loc == ("endpoint",):
             yield Finding.at(loc, target, "is a link-local address", "use a routable address")
 
 
@@ -224,10 +229,8 @@ def check_server_families(topology: Topology) -> Iterator[Finding]:
     has_ipv4 = any(address.version == 4 for node in topology.nodes for address in node.every_address)
     if has_ipv4 or not topology.platform.gives_ipv6:
         return
-    endpoint = topology.endpoint_given
-    for loc, target in (*_shared(topology), *_servers(topology), (("endpoint",), endpoint and endpoint.host)):
-        address = _parse_address(target)
-        if address and address.version == 4:
+    for loc, target, address in _targets(topology):
+        if address.version == 4:
             yield Finding.at(loc, target, "is IPv4, but the nodes have only IPv6 addresses", "use an IPv6 address")
     if any(not topology.site_of(node).nameservers for node in topology.nodes):
         message = "is required because Talos's default DNS servers are IPv4"
@@ -236,12 +239,11 @@ def check_server_families(topology: Topology) -> Iterator[Finding]:
 
 def check_external_servers(topology: Topology) -> Iterator[Finding]:
     """Reject servers in the pod or service subnets, because nodes need them before any pod or Service exists."""
-    network, endpoint = topology.network, topology.endpoint_given
+    network = topology.network
     inside = [("pod", subnet) for subnet in network.pod_subnets]
     inside += [("service", subnet) for subnet in network.service_subnets]
-    for loc, target in (*_shared(topology), *_servers(topology), (("endpoint",), endpoint and endpoint.host)):
-        address = _parse_address(target)
-        if address is None or any(address in subnet for subnet in network.nodes):  # reported as overlapping networks
+    for loc, target, address in _targets(topology):
+        if any(address in subnet for subnet in network.nodes):  # reported as overlapping networks
             continue
         for owner, subnet in inside:
             if address in subnet:
@@ -339,9 +341,8 @@ def check_port_reuse(topology: Topology) -> Iterator[Finding]:
             for port, port_path, shown in _ports(name, link):
                 if port in used and used[port] != name:
                     message = f"is already used by {used[port]}"
-                    yield Finding.at(
-                        ("nodes", index, "otherLinks", name, *port_path), shown, message, "use another port"
-                    )
+                    loc = ("nodes", index, "otherLinks", name, *port_path)
+                    yield Finding.at(loc, shown, message, "use another port")
                 used.setdefault(port, name)
 
 

@@ -34,7 +34,6 @@ HAND_WRITTEN_TABLES = (
     "machinery/moved_fields.py",
     "simulator/machine/releases.py",
     "topology/images.py",
-    "topology/images.py",
 )
 OWNERS = (
     "talos_stacks/machinery/releases/compatibility.py",

@@ -6,14 +6,8 @@ import pytest
 
 from talos_stacks.findings import Path
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.yaml.editing import (
-    Comments,
-    comments_of,
-    dump_commented,
-    excerpt_of,
-    remove_value,
-    set_value,
-)
+from talos_stacks.machinery.yaml.editing import comments_of, dump_commented, excerpt_of, remove_value, set_value
+from talos_stacks.machinery.yaml.spans import Comments
 
 TEXT = """\
 # héad

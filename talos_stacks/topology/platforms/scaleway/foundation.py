@@ -24,7 +24,7 @@ from talos_stacks.topology.platforms.scaleway.settings import Bucket as BucketNa
 from talos_stacks.topology.platforms.scaleway.settings import Id, ScalewaySettings, Zone, region_of
 from talos_stacks.topology.rules.rule import Rule
 from talos_stacks.topology.topology import Topology
-from talos_stacks.topology.types import Address, AsciiName, Flag, Integer, Name, Network, Text, matching, typed
+from talos_stacks.topology.types import Address, AsciiName, Flag, Integer, Name, Network, Text, with_pattern
 
 SECRETS = PLATFORM.secrets
 """The stack secrets that a foundation needs."""
@@ -33,9 +33,7 @@ _IDENTIFIER_HINT = "use lowercase letters, digits and underscores, starting with
 _SIZE_STEP = 5
 """The increment of database volume sizes, in GB."""
 
-Identifier = Annotated[
-    str, *typed(matching(_IDENTIFIER, "a PostgreSQL identifier", _IDENTIFIER_HINT), "app", _IDENTIFIER)
-]
+Identifier = Annotated[str, *with_pattern(_IDENTIFIER, "a PostgreSQL identifier", _IDENTIFIER_HINT, "app")]
 
 OUTPUT = "foundation"
 """The name of the stack output."""

@@ -14,20 +14,20 @@ from talos_stacks.topology.node import Node, Platform, PortForwardMode
 from talos_stacks.topology.port_forwards import forwarded_addresses
 from talos_stacks.topology.role import MachineType
 from talos_stacks.topology.topology import Topology
-from talos_stacks.topology.types import Address, AsciiName, Integer, StackName, matching, typed
+from talos_stacks.topology.types import Address, AsciiName, Integer, StackName, with_pattern
 from talos_stacks.topology.unknown_values import OutputKind
 
 _ID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 _ID_HINT = "use the ID that `scw ... list` shows, without a zone or region prefix"
 
-Id = Annotated[str, *typed(matching(_ID, "a Scaleway ID", _ID_HINT), "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01", _ID)]
+Id = Annotated[str, *with_pattern(_ID, "a Scaleway ID", _ID_HINT, "6f2c1d7e-5b0a-4c3e-9a41-7d8e2f3b4a01")]
 
 _ZONE = r"[a-z]{2}-[a-z]{3}-[1-9]"
 _BUCKET = r"[a-z0-9]([a-z0-9-]{1,61}[a-z0-9])"
 _BUCKET_HINT = "use 3 to 63 lowercase letters, digits and hyphens"
 
-Zone = Annotated[str, *typed(matching(_ZONE, "a Scaleway zone", "use a zone such as fr-par-1"), "fr-par-1", _ZONE)]
-Bucket = Annotated[str, *typed(matching(_BUCKET, "a valid bucket name", _BUCKET_HINT), "talos-images", _BUCKET)]
+Zone = Annotated[str, *with_pattern(_ZONE, "a Scaleway zone", "use a zone such as fr-par-1", "fr-par-1")]
+Bucket = Annotated[str, *with_pattern(_BUCKET, "a valid bucket name", _BUCKET_HINT, "talos-images")]
 Policy = Literal["enforced", "optional"]
 _ZONE_COUNTS = {"fr-par": 3, "it-mil": 1, "nl-ams": 3, "pl-waw": 3}
 """The number of zones in each region, according to terraform-provider-scaleway 2.81.0."""
