@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TypeAlias
 
-from talos_stacks.core.secrets.formats import URL_CREDENTIALS as URL_CREDENTIALS
 from talos_stacks.core.secrets.formats import has_credential
 
 Path: TypeAlias = tuple[str | int, ...]
@@ -197,9 +196,8 @@ def merge_by_node(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Merge findings that differ only in the node into one finding that names all of those nodes."""
     groups: dict[Finding, list[Finding]] = {}
     for finding in findings:
-        groups.setdefault(replace(finding, location=Location(finding.location.file, finding.location.line)), []).append(
-            finding
-        )
+        without_nodes = replace(finding, location=Location(finding.location.file, finding.location.line))
+        groups.setdefault(without_nodes, []).append(finding)
     return tuple(map(_merge, groups.values()))
 
 

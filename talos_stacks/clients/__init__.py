@@ -1,1 +1,1 @@
-"""API clients for Talos, Kubernetes, Scaleway and OpenStack."""
+"""API clients for Talos, Kubernetes, the Image Factory and the platforms."""

@@ -347,9 +347,8 @@ class FloatingIp:
     async def _rules_path(self) -> str:
         if not self._path:
             query = urlencode({"floating_ip_address": self._address})
-            found = (await self._session.get("network", f"/v2.0/floatingips?{query}", "list floating IPs"))[
-                "floatingips"
-            ]
+            listed = await self._session.get("network", f"/v2.0/floatingips?{query}", "list floating IPs")
+            found = listed["floatingips"]
             hint = (
                 "create one with `openstack floating ip create`, and set it in platform.gateway.address. If the nodes"
                 " already run, their certificates lack it, so run the next update from a server in their network, with"

@@ -13,6 +13,8 @@ from talos_stacks.core.concurrency import poll
 from talos_stacks.core.ports import PortForward
 from talos_stacks.core.secrets.masking import masked_line
 
+__all__ = ["Client", "ScalewayError"]
+
 API = "https://api.scaleway.com"
 TIMEOUT = 20.0  # seconds, for each request
 _MAX_MESSAGE = 200  # characters
@@ -82,9 +84,6 @@ class Client(JsonClient):
         if status == HTTPStatus.UNAUTHORIZED:
             message = describe_rejection(message, "scalewaySecretKey")
         return ScalewayError(status, message)
-
-
-__all__ = ["Client", "ScalewayError"]
 
 
 _POLL_INTERVAL = 2.0  # seconds
@@ -339,12 +338,11 @@ class Gateway:
 
     async def _ports(self, gateway: str) -> dict[PortForward, PatRule]:
         rules = self._client.listed(f"{self._path}/pat-rules", "pat_rules", gateway_ids=gateway)
-        return {
-            PortForward(rule["public_port"], rule["private_ip"], rule["private_port"]): PatRule(
-                rule["id"], rule["created_at"]
-            )
-            async for rule in rules
-        }
+        ports = {}
+        async for rule in rules:
+            forward = PortForward(rule["public_port"], rule["private_ip"], rule["private_port"])
+            ports[forward] = PatRule(rule["id"], rule["created_at"])
+        return ports
 
 
 def _suspended(port: PortForward) -> PortForward:

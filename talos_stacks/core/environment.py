@@ -3,10 +3,29 @@
 import os
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self
+from typing import Generic, Self, TypeVar
+
+T = TypeVar("T")
+
+
+@dataclass
+class Scoped(Generic[T]):
+    """A value of the whole process, for all of its threads, that a block can override."""
+
+    value: T
+
+    @contextmanager
+    def using(self, value: T) -> Iterator[None]:
+        """Use another value during the block."""
+        before = self.value
+        self.value = value
+        try:
+            yield
+        finally:
+            self.value = before
 
 
 def user_cache() -> Path:
@@ -39,39 +58,28 @@ class StackName:
         return cls(**match.groupdict("")) if match else cls(text)
 
 
-@dataclass
-class _Selection:
-    organization: str = ""
+_organization = Scoped("")
 
 
-_selection = _Selection()
-
-
-@contextmanager
-def use_organization(organization: str) -> Iterator[None]:
+def use_organization(organization: str) -> AbstractContextManager[None]:
     """Look for all stacks in an organization during the block. With "", Pulumi uses its default organization.
 
     Commands know a stack by its short name, as the program and the stack file do. The organization is added at the
     edges: in the arguments of Pulumi, and in the commands that messages suggest.
     """
-    before = _selection.organization
-    _selection.organization = organization
-    try:
-        yield
-    finally:
-        _selection.organization = before
+    return _organization.using(organization)
 
 
 def qualify(name: str) -> str:
     """Return a stack's name with the selected organization, unless it has one."""
-    if "/" in name or not _selection.organization:
+    if "/" in name or not _organization.value:
         return name
-    return f"{_selection.organization}/{name}"
+    return f"{_organization.value}/{name}"
 
 
 def qualify_hints(text: str) -> str:
     """Add the selected organization to the commands in a message, which would otherwise mean another stack."""
-    if not _selection.organization:
+    if not _organization.value:
         return text
-    replacement = rf"\g<1>{_selection.organization}/"
+    replacement = rf"\g<1>{_organization.value}/"
     return _SUGGESTED_COMMAND.sub(lambda command: _SUGGESTED_STACK.sub(replacement, command[0]), text)

@@ -25,6 +25,13 @@ def value_at(tree: Any, path: tuple[Any, ...]) -> Any:
     return reduce(getitem, path, tree)
 
 
+def find_value(tree: Any, *keys: str) -> Any:
+    """Return the value under some keys of nested dicts, or None if one is missing."""
+    for key in keys:
+        tree = tree.get(key) if isinstance(tree, dict) else None
+    return tree
+
+
 def put(tree: Any, path: tuple[Any, ...], value: object) -> None:
     """Replace the value at a path."""
     value_at(tree, path[:-1])[path[-1]] = value

@@ -11,10 +11,5 @@ def _load() -> entrypoint.Command:
     return lambda: main(sys.argv[1:])
 
 
-def main() -> int:
-    """Run the wrapper and return its exit code."""
-    return entrypoint.run(_load)
-
-
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(entrypoint.run(_load))

@@ -95,15 +95,6 @@ def secret_config(stack: StackRef) -> dict[str, str]:
     }
 
 
-def history(stack: StackRef, count: int) -> list[dict[str, Any]]:
-    """Return the newest entries of a stack's history, the newest first."""
-    output = _run(pulumi_executable(), stack, "stack", "history", "--json", "--page-size", str(count))
-    try:
-        return list(json.loads(output))
-    except ValueError:
-        raise CliError(f"`pulumi stack history` printed no JSON for stack {stack.name}") from None
-
-
 def require_secret_storage(stack: StackRef) -> None:
     """Raise CliError unless a stack can be created and can store secrets. Call this before writing its files."""
     if not stack.folder.is_dir():
@@ -249,10 +240,9 @@ def _run_json(executable: Path, stack: StackRef, *arguments: str) -> dict[str, A
 
 
 def _run(executable: Path, stack: StackRef, *arguments: str, stdin: str = "") -> str:
+    target = PulumiStack(executable, stack.name, stack.folder)
     try:
-        result = PulumiStack(executable, stack.name, stack.folder).run(
-            *arguments, stdin=stdin, timeout=_TIMEOUT_SECONDS
-        )
+        result = target.run(*arguments, stdin=stdin, timeout=_TIMEOUT_SECONDS)
     except subprocess.TimeoutExpired as error:
         raise CliError(f"stack {stack.name}: {_describe_timeout(arguments, error)}") from None
     except OSError as error:
@@ -288,7 +278,12 @@ class History:
     @classmethod
     def read(cls, stack: StackRef) -> Self:
         """Query the backend. Raises CliError."""
-        return cls.of(history(stack, _ENTRIES))
+        output = _run(pulumi_executable(), stack, "stack", "history", "--json", "--page-size", str(_ENTRIES))
+        try:
+            entries = json.loads(output)
+        except ValueError:
+            raise CliError(f"`pulumi stack history` printed no JSON for stack {stack.name}") from None
+        return cls.of(entries)
 
     @classmethod
     def of(cls, entries: Sequence[Mapping[str, Any]]) -> Self:

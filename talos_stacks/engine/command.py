@@ -63,13 +63,14 @@ def _without_linked_environment(arguments: Sequence[str]) -> Sequence[str]:
 
 def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
     """Run Pulumi unless the stack is locked, missing or unsafe to use."""
+    is_help = bool({"-h", "--help"} & {*arguments})
     try:
-        if arguments and arguments[0] in _LOCKING_COMMANDS and not {"-h", "--help"} & {*arguments}:
+        if arguments and arguments[0] in _LOCKING_COMMANDS and not is_help:
             _prepare_change(PulumiStack.selected_by(executable, arguments), arguments)
-        if arguments[:1] == ["stack"] and not {"-h", "--help"} & {*arguments}:
+        if arguments[:1] == ["stack"] and not is_help:
             _check_creation(executable, arguments)
         variables = {**os.environ}  # with a passphrase that was just typed
-        if uses_deployed_providers(arguments, variables) and not {"-h", "--help"} & {*arguments}:
+        if uses_deployed_providers(arguments, variables) and not is_help:
             stack = PulumiStack.selected_by(executable, arguments)
             stack.require_safe_start(arguments, variables)
             arguments = _with_current_credentials(stack, arguments)

@@ -21,7 +21,7 @@ START_KEY = "processStart"
 """The key that commands add to Pulumi's lock format. Pulumi ignores it."""
 _TIME_PRECISION = 2.0
 """Seconds by which a process can seem younger than its lock, because both times are rounded."""
-_LOCKING_PROGRAM = re.compile(r"(^|[ /\\])(pulumi(\.exe)?|talos[-_]stacks[\w.-]*)( |$)")
+_LOCKING_PROGRAM = re.compile(r"(^|[ /])(pulumi|talos[-_]stacks[\w.-]*)( |$)")
 """Matches the programs whose locks lack ``START_KEY``: Pulumi, and any command of talos-stacks before 0.4.0."""
 
 

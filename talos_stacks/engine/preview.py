@@ -1,22 +1,21 @@
-"""Run a preview and read its steps, its diagnostics and the report of the program, also around offline hosts."""
+"""Run a preview and read its steps, its diagnostics and the report of the program."""
 
 import os
 import re
 import shlex
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
-from talos_stacks.core.internal_variables import UNREACHABLE_VMS
 from talos_stacks.core.progress import EventKind
 from talos_stacks.engine.flags import selects_resources
 from talos_stacks.engine.launcher import Result
-from talos_stacks.engine.stack import PulumiStack, combined_output, parse_json
+from talos_stacks.engine.stack import PulumiStack, parse_json
 from talos_stacks.engine.stack_errors import DUPLICATE_ENTRY, credential_hints, explain_error
 from talos_stacks.findings import join_names
-from talos_stacks.state import StateIndex, StateResource, urn_name, urn_type
+from talos_stacks.state import StateResource, urn_name, urn_type
 from talos_stacks.state.host_outage import MANUAL, HostOutage
 from talos_stacks.state.report import ProgramReport, ReportError, report_file
 
@@ -34,26 +33,6 @@ def next_steps(*errors: str) -> list[str]:
     return [_NEXT_STEP] if any(NO_ROUTE in error for error in errors) else []
 
 
-def unreachable_environment(urns: Collection[str]) -> dict[str, str]:
-    """Return the variable that tells the program which VMs a refresh could not read."""
-    return {UNREACHABLE_VMS: " ".join(sorted(map(urn_name, urns)))}
-
-
-def exclusion_flags(state: StateIndex, urns: Collection[str]) -> list[str]:
-    """Return the options that leave out these VMs, and their hosts' files, which a refresh would take as deleted."""
-    hosts = {resource.outputs.get("nodeName") for resource in state if resource.urn in urns}
-    files = [item.urn for item in state if item.kind == "File" and item.inputs.get("nodeName") in hosts]
-    return [word for urn in (*urns, *files) for word in ("--exclude", urn)]
-
-
-def refresh_without(stack: PulumiStack, exclusions: Sequence[str]) -> None:
-    """Refresh and save the state, with the result of ``exclusion_flags``. Raises PulumiError."""
-    result = stack.run("refresh", "--yes", "--skip-preview", *exclusions)
-    if result.returncode:
-        output = combined_output(result)
-        raise PulumiError("\n".join([output, *next_steps(output), f"no node was changed in {stack.name}"]))
-
-
 _NO_CHANGE_OPS = frozenset({"same", "read", "refresh"})
 _EXIT_CODE_ERROR = re.compile(r"program exited with non-zero exit code: (-?\d+)$", re.I)
 """The language host's error for a program that has crashed. Older hosts also add it to the program's own error."""
@@ -61,7 +40,6 @@ _HOST_FAILURE = re.compile(r"During handling of the above(?:(?!During handling).
 """What the language host adds to an error that precedes ``complete_pulumi_sdk``, such as a syntax error."""
 _COLOR_CODE = re.compile(r"<\{%[^%]*%\}>|\x1b\[[0-9;]*m")
 _CLI_DIAGNOSTIC = re.compile(r"^(warning|error): .*?(?=^(?:warning|error): |\Z)", re.M | re.S)
-_STACK_TYPE = tokens.STACK
 _MACHINES = frozenset((token.partition(":")[0], token.rpartition(":")[2]) for token in tokens.MACHINES)
 
 
@@ -199,12 +177,16 @@ def run_program(
 
 def _way_around_refresh(steps: Iterable[Mapping[str, Any]], diagnostics: Iterable[Mapping[str, str]]) -> list[str]:
     """Return how to update the rest of a stack, if the refresh of some resources has kept the program from starting."""
-    if not any(step["op"] == "refresh" and urn_type(step["urn"]) == _STACK_TYPE for step in steps):
+    if not any(step["op"] == "refresh" and urn_type(step["urn"]) == tokens.STACK for step in steps):
         return []  # The stack's last step is its refresh only if the program has not started.
     urns = set()
     for entry in diagnostics:
         urn = entry.get("urn")
-        if entry["severity"] == "error" and urn and not urn_type(urn).startswith((_STACK_TYPE, tokens.PROVIDER_PREFIX)):
+        if (
+            entry["severity"] == "error"
+            and urn
+            and not urn_type(urn).startswith((tokens.STACK, tokens.PROVIDER_PREFIX))
+        ):
             urns.add(urn)
     if not urns:
         return []
@@ -239,7 +221,7 @@ def _message(diagnostic: Mapping[str, str]) -> str:
     message = _COLOR_CODE.sub("", diagnostic["message"]).strip().removeprefix(f"{diagnostic['severity']}: ")
     message = message.removeprefix(EventKind.NOTICE.value)
     urn = diagnostic.get("urn")
-    if not message or not urn or urn_type(urn) == _STACK_TYPE or urn_name(urn) in message:
+    if not message or not urn or urn_type(urn) == tokens.STACK or urn_name(urn) in message:
         return message
     return f"{urn_type(urn).rpartition(':')[2]} {urn_name(urn)}: {message}"
 

@@ -102,10 +102,8 @@ def terminate(processes: Iterable[int]) -> None:
 def send_signal(processes: Iterable[int], number: signal.Signals) -> None:
     """Send a signal to processes, ignoring those that have exited."""
     for pid in processes:
-        try:
+        with contextlib.suppress(OSError):
             os.kill(pid, number)
-        except OSError:  # already exited
-            continue
 
 
 def is_running(pid: int) -> bool:

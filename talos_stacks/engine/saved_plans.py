@@ -131,9 +131,8 @@ def digest_state(state: StateIndex) -> str:
     for item in state:
         if not item.type.startswith(tokens.PROVIDER_PREFIX):
             marks = [item.is_superseded, item.is_pending_replacement, item.is_tainted, item.is_protected]
-            rows.append(
-                _digest([item.urn, item.id, reveal(item.inputs), reveal(item.outputs), item.init_errors, marks])
-            )
+            row = [item.urn, item.id, reveal(item.inputs), reveal(item.outputs), item.init_errors, marks]
+            rows.append(_digest(row))
     return _digest(sorted(rows))
 
 
@@ -329,9 +328,5 @@ def _summarize(preview: PulumiPreview, files: str) -> dict[str, Any]:
 
 
 def _digest_files_of(stack: PulumiStack) -> str:
-    return digest_files(stack.folder or find_project(), stack.short_name)
-
-
-def digest_files(folder: Path, stack: str) -> str:
-    """Return a digest of a stack's file, its shared files and the patches."""
-    return hashlib.sha256(json.dumps(digest_each_file(folder, stack)).encode()).hexdigest()
+    digests = digest_each_file(stack.folder or find_project(), stack.short_name)
+    return hashlib.sha256(json.dumps(digests).encode()).hexdigest()

@@ -109,10 +109,6 @@ class StackFile(StackRef):
         """Format findings, one per line, with their line numbers."""
         return "\n".join(str(self.locate(finding)) for finding in findings)
 
-    def line_of(self, path: findings.Path) -> int | None:
-        """Return the line of a value, or of its nearest parent."""
-        return self.origins.location_of(path).line
-
 
 def read(name: str, folder: Path) -> StackFile:
     """Read `Pulumi.<name>.yaml` from a folder. Raises CliError if it is missing, and StackFileError if invalid."""

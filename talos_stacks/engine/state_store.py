@@ -97,9 +97,8 @@ def _store(url: str, options: Mapping[str, Any]) -> Any:
         return LocalStore(backend_folder(url))
     parts = urlsplit(url)
     if parts.scheme != "s3":
-        return from_url(
-            parts._replace(query="").geturl(), **with_proxy_rules(options, "https://storage.googleapis.com")
-        )
+        options = with_proxy_rules(options, "https://storage.googleapis.com")
+        return from_url(parts._replace(query="").geturl(), **options)
     query = dict(parse_qsl(parts.query))
     is_http = any(query.get(key, "").lower() in _TRUE for key in ("disableSSL", "disable_https"))
     endpoint = query.get("endpoint", "")
@@ -114,7 +113,6 @@ def _store(url: str, options: Mapping[str, Any]) -> Any:
 class StateBackup:
     """A readable backup of a stack's state."""
 
-    name: str
     written: datetime
     deployment: dict[str, Any] = field(repr=False)
     """The state, with its secrets encrypted."""
@@ -145,13 +143,11 @@ def newest_backups(url: str, stack: str, count: int = 5, *, project: str = PROJE
 
 
 def _read_backups(store: Any, project: str, stack: str) -> Iterator[StateBackup]:
-    prefixes = (f".pulumi/backups/{project}/{stack}/", f".pulumi/stacks/{project}/")
-    entries = [entry for prefix in prefixes for entry in list_files(store, prefix)]
-    backups = [
-        entry
-        for entry in entries
-        if entry["path"].startswith(prefixes[0]) or _is_previous_checkpoint(entry["path"], stack)
-    ]
+    backups = list_files(store, f".pulumi/backups/{project}/{stack}/")
+    previous_checkpoints = (f"/{stack}.json.bak", f"/{stack}.json.gz.bak")
+    for entry in list_files(store, f".pulumi/stacks/{project}/"):
+        if entry["path"].endswith(previous_checkpoints):
+            backups.append(entry)
     for entry in sorted(backups, key=lambda entry: entry["last_modified"], reverse=True):
         content = read_file(store, entry["path"])
         try:
@@ -160,8 +156,4 @@ def _read_backups(store: Any, project: str, stack: str) -> Iterator[StateBackup]
         except (OSError, EOFError, ValueError, LookupError, TypeError, zlib.error):
             continue
         if latest:
-            yield StateBackup(entry["path"], entry["last_modified"], latest)
-
-
-def _is_previous_checkpoint(path: str, stack: str) -> bool:
-    return path.rpartition("/")[2] in (f"{stack}.json.bak", f"{stack}.json.gz.bak")
+            yield StateBackup(entry["last_modified"], latest)

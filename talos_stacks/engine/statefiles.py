@@ -46,10 +46,9 @@ class StateFiles:
 
     def pending_operations(self) -> list[dict[str, Any]]:
         """Return the pending operations, or none if the state cannot be read."""
+        path = self._root / ".pulumi/stacks" / self._project / f"{self._stack}.json"
         try:
-            state = json.loads(
-                (self._root / ".pulumi/stacks" / self._project / f"{self._stack}.json").read_text(encoding="utf-8")
-            )
+            state = json.loads(path.read_text(encoding="utf-8"))
         except (OSError, ValueError):
             return []
         return (state["checkpoint"].get("latest") or {}).get("pending_operations") or []

@@ -1,18 +1,14 @@
 """Preview an update with the refresh that it needs. ``up``, ``preview`` and saved plans all get their preview here."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from talos_stacks.core.errors import PulumiError
+from talos_stacks.core.internal_variables import UNREACHABLE_VMS
 from talos_stacks.engine.flags import RUN_PROGRAM
-from talos_stacks.engine.preview import (
-    PulumiPreview,
-    exclusion_flags,
-    refresh_without,
-    run_preview,
-    unreachable_environment,
-)
-from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.engine.preview import PulumiPreview, next_steps, run_preview
+from talos_stacks.engine.stack import PulumiStack, combined_output
 from talos_stacks.engine.stack_errors import DUPLICATE_ENTRY
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex, urn_name
@@ -85,16 +81,16 @@ def _preview_refreshed(
         if not may_write:
             return _preview_unrefreshed(stack, without_refresh, environment, "a replacement needs a separate refresh")
         announce("==> refreshing the state separately, because this update replaces a node")
-        refresh_without(stack, ())
+        _refresh_without(stack, ())
         return replace(run_preview(stack, without_refresh, environment), has_saved_state=True)
     if not preview.unreachable:
         return preview
-    names = join_names(sorted(map(urn_name, preview.unreachable)))
-    announce(f"==> the host of {names} is down; refreshing the rest of the state")
-    exclusions = exclusion_flags(StateIndex.of_deployment(stack.deployment()), preview.unreachable)
-    environment = {**environment, **unreachable_environment(preview.unreachable)}
+    unreachable = sorted(map(urn_name, preview.unreachable))
+    announce(f"==> the host of {join_names(unreachable)} is down; refreshing the rest of the state")
+    exclusions = _exclusion_flags(StateIndex.of_deployment(stack.deployment()), preview.unreachable)
+    environment = {**environment, UNREACHABLE_VMS: " ".join(unreachable)}
     if may_write:
-        refresh_without(stack, exclusions)
+        _refresh_without(stack, exclusions)
         return replace(run_preview(stack, without_refresh, environment), has_saved_state=True)
     excluding = run_preview(stack, [*options, *exclusions], environment)
     if not (excluding.errors or excluding.outage.urns):
@@ -108,3 +104,18 @@ def _preview_unrefreshed(
 ) -> PulumiPreview:
     preview = run_preview(stack, options, environment)
     return replace(preview, warnings=(*preview.warnings, f"the state was not refreshed, because {reason}"))
+
+
+def _exclusion_flags(state: StateIndex, urns: Collection[str]) -> list[str]:
+    """Return the options that leave out these VMs, and their hosts' files, which a refresh would take as deleted."""
+    hosts = {resource.outputs.get("nodeName") for resource in state if resource.urn in urns}
+    files = [item.urn for item in state if item.kind == "File" and item.inputs.get("nodeName") in hosts]
+    return [word for urn in (*urns, *files) for word in ("--exclude", urn)]
+
+
+def _refresh_without(stack: PulumiStack, exclusions: Sequence[str]) -> None:
+    """Refresh and save the state, with the result of ``_exclusion_flags``. Raises PulumiError."""
+    result = stack.run("refresh", "--yes", "--skip-preview", *exclusions)
+    if result.returncode:
+        output = combined_output(result)
+        raise PulumiError("\n".join([output, *next_steps(output), f"no node was changed in {stack.name}"]))

@@ -30,16 +30,6 @@ from talos_stacks.state.host_outage import HostOutage, mark, marked_vms, unmark
 from talos_stacks.topology.node_ranges import mapping
 
 
-def pending_changes(stack: PulumiStack) -> str:
-    """Describe what the next update does that an update plan cannot hold, such as "renews a client certificate".
-
-    This only reads. The result is empty if there is nothing, and also if the program fails, as the next run shows why.
-    Raises PulumiError for the program of another release.
-    """
-    _, report = run_program(stack, ["preview"], {ONLY_STATE: "yes"})
-    return " and ".join(report.unplannable)
-
-
 def migrate(stack: PulumiStack) -> None:
     """Run the state migrations that are due, without changing any node. Raises PulumiError."""
     require_unlocked(stack)
@@ -92,7 +82,8 @@ def prepare_update(stack: StackFile, options: Sequence[str], environment: Mappin
 def migrate_state(stack: StackFile) -> None:
     """Run any state migration that is due, as Pulumi rejects one in a run with --replace. Raises CliError."""
     target = pulumi_stack(stack)
-    if pending_changes(target):
+    _, report = run_program(target, ["preview"], {ONLY_STATE: "yes"})
+    if report.unplannable:  # If the program fails, this is empty, and the update shows why.
         print_progress("==> running the state migrations first; no node is changed")
         try:
             migrate(target)

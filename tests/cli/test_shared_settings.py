@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.engine.saved_plans import digest_files
+from talos_stacks.engine.saved_plans import digest_each_file
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.editing import set_cluster_value
 from talos_stacks.simulator.lab.history import digest_inputs
@@ -64,9 +64,9 @@ def test_rotation_keeps_the_other_inherited_recipients(checkout: Path, shared: P
 
 
 def test_saved_plan_and_rehearsal_notice_a_shared_change(checkout: Path, shared: Path) -> None:
-    plan, base = digest_files(checkout, "lab"), digest_inputs(checkout, "lab", with_program=False)
+    plan, base = digest_each_file(checkout, "lab"), digest_inputs(checkout, "lab", with_program=False)
     edit(shared, KUBERNETES, NEXT_KUBERNETES_PATCH)
-    assert plan != digest_files(checkout, "lab") and base != digest_inputs(checkout, "lab", with_program=False)
+    assert plan != digest_each_file(checkout, "lab") and base != digest_inputs(checkout, "lab", with_program=False)
 
 
 @pytest.mark.parametrize("key", ["extends", "  extends", "  talos-stacks:extends", "    extend"])

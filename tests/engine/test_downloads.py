@@ -360,7 +360,7 @@ def test_read_only_project_gets_the_makers_release_and_one_warning(pulumi, recor
 
 @pytest.mark.parametrize("command", [["recover", "--stack", "a", "--project"], ["pulumi", "version", "--cwd"]])
 def test_record_is_that_of_the_project_that_the_command_names(mirror, pulumi, record, tmp_path, monkeypatch, command):
-    monkeypatch.setattr(tools, "read_pins", lambda _: {})
+    monkeypatch.setattr(sources, "read_pins", lambda _: {})
     record.write_text(checksum_line(NAME, b"other"))
     (record.parent / "Pulumi.a.yaml").touch()
     elsewhere = enter_project(tmp_path / "elsewhere", monkeypatch)

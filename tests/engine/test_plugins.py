@@ -17,7 +17,7 @@ from talos_stacks.engine import command
 from talos_stacks.engine import updates as interactive
 from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.engine.stack import run_pulumi
-from talos_stacks.engine.tools import PULUMI, ToolError, plugins, sources
+from talos_stacks.engine.tools import PULUMI, Tool, ToolError, plugins, sources
 from talos_stacks.engine.tools.plugins import NO_ACQUISITION, PLUGINS, install_plugins, is_verified, prepare_downloads
 from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.engine.tools.sources import current_platform, known_checksums
@@ -161,7 +161,7 @@ def test_lab_and_disabled_downloads_fetch_nothing(variables, expected, fake, mir
 def record(tmp_path, monkeypatch):
     """The record of a new project, for a talos-stacks without pins."""
     (tmp_path / "SHA256SUMS").unlink()
-    monkeypatch.setattr("talos_stacks.engine.tools.read_pins", lambda _: {})
+    monkeypatch.setattr(Tool, "pinned_checksums", lambda _: {})
     return enter_project(tmp_path / "project", monkeypatch)
 
 
@@ -202,7 +202,7 @@ def test_mirror_needs_the_record_that_the_advised_command_writes(fake, mirror, r
     assert known_checksums({}).keys() == {*names, *(name for it in PLUGINS for name in it.archives().values())}
 
     shutil.rmtree(plugins.plugin_cache())
-    monkeypatch.setattr(plugins, "current_platform", lambda: "darwin-arm64")
+    monkeypatch.setattr(sources, "current_platform", lambda: "darwin-arm64")
     run_pulumi(fake, "plugin", "install")
     assert all(map(is_verified, PLUGINS))
 

@@ -34,12 +34,12 @@ class MemoryConnection(Connection):
     def close(self):
         pass
 
-    async def call(self, method, requests, timeout):
-        (response,) = await self.exchange(method, requests[0], timeout)
+    async def call(self, method, request, timeout):
+        (response,) = await self.exchange(method, request, timeout)
         return response
 
     async def upload(self, method, requests, timeout):
-        return await self.call(method, [[request async for request in requests]], timeout)
+        return await self.call(method, [request async for request in requests], timeout)
 
     async def stream(self, method, request, timeout):
         for response in await self.exchange(method, request, timeout):

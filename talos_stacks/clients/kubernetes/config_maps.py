@@ -33,7 +33,6 @@ async def merge_data(client: Client, name: str, data: Mapping[str, str | None]) 
 
 SAVED_LABELS = "talos-stacks-node-labels"
 """The ConfigMap in kube-system in which a migration keeps the labels of the old Nodes, by the successors' names."""
-_SYSTEM = "/api/v1/namespaces/kube-system"
 _CONFIG_MAPS = ("kubeadm-config", "kubelet-config", "kube-proxy", "coredns")
 
 
@@ -48,9 +47,9 @@ async def read_kubeadm_objects(
     """
     objects = [await _config_map(client, name) for name in _CONFIG_MAPS]
     objects.append({**await client.get("/api/v1/nodes"), "kind": "NodeList"})
-    objects.append({**await client.get(f"{_SYSTEM}/pods"), "kind": "PodList"})
+    objects.append({**await client.get("/api/v1/namespaces/kube-system/pods"), "kind": "PodList"})
     objects += [await _read_optional(client, path, query, report) for path, query in lists.items()]
-    known = {f"{_SYSTEM}/configmaps/{name}" for name in _CONFIG_MAPS}
+    known = {f"{_PATH}/{name}" for name in _CONFIG_MAPS}
     for path in sorted(set(_config_map_paths(objects)) - known):
         if config_map := await _read_optional(client, path, {}, report):
             objects.append({**config_map, "kind": "ConfigMap"})
@@ -95,5 +94,5 @@ async def _read_optional(
 
 async def _config_map(client: Client, name: str) -> dict[str, Any]:
     with unless_not_found():
-        return {**await client.get(f"{_SYSTEM}/configmaps/{name}"), "kind": "ConfigMap"}
+        return {**await client.get(f"{_PATH}/{name}"), "kind": "ConfigMap"}
     return {}

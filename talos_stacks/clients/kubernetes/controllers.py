@@ -48,6 +48,14 @@ def controllers_of(pod: Pod) -> list[Reference]:
     return [direct]
 
 
+def format_selector(selector: Object) -> str:
+    """Return a label selector in query syntax. A selector without terms matches every pod."""
+    terms = [f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()]
+    for item in selector.get("matchExpressions") or ():
+        terms.append(_OPERATORS[item["operator"]].format(key=item["key"], values=",".join(item.get("values") or ())))
+    return ",".join(terms)
+
+
 def revision_of(pod: Pod) -> str:
     """Return the hash of the template from which a pod was created. A StatefulSet puts its own name before it."""
     labels = pod["metadata"].get("labels") or {}
@@ -135,11 +143,7 @@ class Controller:
     @property
     def selector(self) -> str:
         """The label selector of its pods. Empty for an operator's kind, in which a selector can mean anything."""
-        selector = self.spec.get("selector", {}) if self.reference.group == "apps" else {}
-        terms = [f"{key}={value}" for key, value in (selector.get("matchLabels") or {}).items()]
-        for item in selector.get("matchExpressions") or ():
-            terms.append(_OPERATORS[item["operator"]].format(key=item["key"], values=",".join(item.get("values", ()))))
-        return ",".join(terms)
+        return format_selector(self.spec.get("selector", {})) if self.reference.group == "apps" else ""
 
     @property
     def _status(self) -> Object:

@@ -3,14 +3,13 @@
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.kubernetes import pods
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
-from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
+from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of, format_selector
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.objects import Reference, last_warning
 from talos_stacks.clients.kubernetes.pods import (
@@ -19,6 +18,7 @@ from talos_stacks.clients.kubernetes.pods import (
     is_active,
     is_failing,
     is_finished,
+    is_probe,
     is_ready,
     is_serving,
     is_unschedulable,
@@ -123,9 +123,8 @@ class LastPods:
         if spared.deadline is not None and self._clock() >= spared.deadline and reference in self._guard.workloads:
             await self._reject_failure(reference, others)
         reason = describe(others[0]) if others else "it has no other pod"
-        return self._can_wait(
-            reference, spared, reason, is_hopeless=bool(others) and all(map(is_unschedulable, others))
-        )
+        is_hopeless = bool(others) and all(map(is_unschedulable, others))
+        return self._can_wait(reference, spared, reason, is_hopeless=is_hopeless)
 
     async def _reject_failure(self, reference: Reference, replacements: Sequence[Pod]) -> None:
         """A pod that is only slow, or waits for the volume of the spared pod, is no evidence against its Node."""
@@ -333,7 +332,7 @@ async def _evict_all(
 
 def is_unmanaged(pod: Mapping[str, Any]) -> bool:
     """Return whether the eviction of a pod would end it permanently, because no controller recreates it."""
-    return is_active(pod) and not controllers_of(pod) and not pods.is_probe(pod)
+    return is_active(pod) and not controllers_of(pod) and not is_probe(pod)
 
 
 async def pods_to_evict(client: Client, node: str) -> list[Mapping[str, Any]]:
@@ -383,7 +382,6 @@ async def _evict(client: Client, pod: EvictedPod) -> str:
 
 
 _BUDGETS = "/apis/policy/v1/poddisruptionbudgets"
-_OPERATORS = {"In": "in", "NotIn": "notin"}
 
 
 @dataclass(frozen=True)
@@ -412,7 +410,7 @@ async def blocking_budgets(client: Client, addresses: Collection[str]) -> list[B
         if status.get("disruptionsAllowed", 0) or not status.get("expectedPods"):
             continue
         namespace, name = budget["metadata"]["namespace"], budget["metadata"]["name"]
-        selector = ",".join(_selector_terms(budget["spec"].get("selector") or {}))
+        selector = format_selector(budget["spec"].get("selector") or {})
         pods = (await client.get(f"/api/v1/namespaces/{namespace}/pods", labelSelector=selector))["items"]
         if affected := to_drain & {pod["spec"].get("nodeName", "") for pod in pods if _is_protected(pod, budget)}:
             healthy, desired = status.get("currentHealthy", 0), status.get("desiredHealthy", 0)
@@ -436,15 +434,3 @@ def _is_protected(pod: Mapping[str, Any], budget: Mapping[str, Any]) -> bool:
     if budget["spec"].get("unhealthyPodEvictionPolicy") == "AlwaysAllow":
         return False
     return not budget["status"].get("currentHealthy", 0) >= budget["status"].get("desiredHealthy", 0) > 0
-
-
-def _selector_terms(selector: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the terms of a label selector in query syntax. A selector without terms matches every pod."""
-    for key, value in (selector.get("matchLabels") or {}).items():
-        yield f"{key}={value}"
-    for expression in selector.get("matchExpressions") or ():
-        key, operator = expression["key"], expression["operator"]
-        if operator in _OPERATORS:
-            yield f"{key} {_OPERATORS[operator]} ({','.join(expression['values'])})"
-        else:
-            yield key if operator == "Exists" else f"!{key}"

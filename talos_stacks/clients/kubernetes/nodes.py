@@ -97,9 +97,7 @@ def _cordon_annotations(metadata: Mapping[str, Any]) -> frozenset[str] | None:
 
 
 def _has_ready_status(status: Mapping[str, Any], *values: str) -> bool:
-    return any(
-        condition["type"] == "Ready" and condition["status"] in values for condition in status.get("conditions") or ()
-    )
+    return any(item["type"] == "Ready" and item["status"] in values for item in status.get("conditions") or ())
 
 
 async def nodes(client: Client) -> Iterator[Node]:

@@ -235,10 +235,10 @@ async def delete_daemon_pods_at(client: Client, node: str, address: str) -> None
 
     A pod on the host network that outlives a reboot keeps its IP in its status, where probes and Services read it.
     """
-    for pod in (await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))["items"]:
+    for pod in await pods_on(client, node):
         metadata = pod["metadata"]
         is_daemon = any(owner["kind"] == "DaemonSet" for owner in metadata.get("ownerReferences") or ())
-        if is_daemon and (pod.get("status") or {}).get("podIP") == address:
+        if is_daemon and address_of(pod) == address:
             with unless_not_found():
                 await client.delete(f"/api/v1/namespaces/{metadata['namespace']}/pods/{metadata['name']}")
 
@@ -277,9 +277,8 @@ async def create_probe(client: Client, node: str) -> Pod:
         "automountServiceAccountToken": False,
         "securityContext": {"runAsNonRoot": True, "runAsUser": 65535, "seccompProfile": {"type": "RuntimeDefault"}},
     }
-    return await client.post(
-        PODS, {"metadata": {"name": f"{_PROBE_NAME}-{node}", "labels": {_LABEL: _PROBE_NAME}}, "spec": spec}
-    )
+    metadata = {"name": f"{_PROBE_NAME}-{node}", "labels": {_LABEL: _PROBE_NAME}}
+    return await client.post(PODS, {"metadata": metadata, "spec": spec})
 
 
 async def delete_probes(client: Client) -> None:

@@ -153,7 +153,7 @@ class Client:
     async def restart_service(self, name: str) -> None:
         """Restart a Talos service."""
         request = machine_pb2.ServiceRestartRequest(id=name)
-        self._connection.single((await self._connection.call(self._machine.ServiceRestart, [request], 60.0)).messages)
+        self._connection.single((await self._connection.call(self._machine.ServiceRestart, request, 60.0)).messages)
 
     async def containers(self, *, timeout: float = 0) -> tuple[Container, ...]:
         """Return the containers of the node's pods from the container runtime, including exited ones.
@@ -197,7 +197,7 @@ class Client:
         request = storage_pb2.BlockDeviceWipeRequest()
         request.devices.add(device=path.removeprefix("/dev/"), skip_volume_check=True)
         method = StorageServiceStub(self._connection.channel).BlockDeviceWipe
-        await self._connection.call(method, [request], timeout)
+        await self._connection.call(method, request, timeout)
 
     async def machine_status(self) -> MachineStatus:
         """Return the machine stage, such as running or rebooting, and its readiness."""
@@ -231,8 +231,7 @@ class Client:
 
     async def read(self, path: str) -> bytes:
         """Read a file on the node."""
-        request = machine_pb2.ReadRequest(path=path)
-        return await self._collect(self._machine.Read, request)
+        return await self._collect(self._machine.Read, machine_pb2.ReadRequest(path=path))
 
     def download(self, path: str, *, timeout: float = 60.0) -> AsyncIterator[bytes]:
         """Stream a large file from the node."""
@@ -241,11 +240,8 @@ class Client:
     async def modification_times(self, folder: str) -> dict[str, int]:
         """Return the Unix time at which each entry of a folder was modified, by name. Links are not followed."""
 
-        async def list_all() -> dict[str, int]:
-            entries = self._connection.stream(self._machine.List, machine_pb2.ListRequest(root=folder), self._timeout)
-            return {entry.relative_name: entry.modified async for entry in entries if not entry.error}
-
-        return await self._with_retries(list_all)
+        entries = await self._query_all(self._machine.List, machine_pb2.ListRequest(root=folder))
+        return {entry.relative_name: entry.modified for entry in entries if not entry.error}
 
     async def has(self, path: str) -> bool:
         """Return whether a file exists on the node. Only its first chunk is read."""
@@ -279,34 +275,34 @@ class Client:
         request = machine_pb2.ApplyConfigurationRequest(data=configuration.encode(), mode=mode.value, dry_run=dry_run)
         if try_for:
             request.try_mode_timeout.FromSeconds(try_for)
-        response = await self._connection.call(self._machine.ApplyConfiguration, [request], timeout)
+        response = await self._connection.call(self._machine.ApplyConfiguration, request, timeout)
         return decode.applied(self._connection.single(response.messages))
 
     @changes_machine
     async def bootstrap(self, *, recover: bool = False, skip_hash_check: bool = False, timeout: float = 60.0) -> None:
         """Bootstrap etcd on this node. Fails with ALREADY_EXISTS if the node has etcd data."""
         request = machine_pb2.BootstrapRequest(recover_etcd=recover, recover_skip_hash_check=skip_hash_check)
-        response = await self._connection.call(self._machine.Bootstrap, [request], timeout)
+        response = await self._connection.call(self._machine.Bootstrap, request, timeout)
         self._connection.single(response.messages)
 
     @changes_machine
     async def reboot(self, mode: RebootMode = RebootMode.DEFAULT) -> str:
         """Request a reboot, and return the actor ID of its events."""
         request = machine_pb2.RebootRequest(mode=mode.value)
-        response = await self._connection.call(self._machine.Reboot, [request], self._timeout)
+        response = await self._connection.call(self._machine.Reboot, request, self._timeout)
         return self._connection.single(response.messages).actor_id
 
     @changes_machine
     async def rollback(self) -> None:
         """Make the other boot entry the default, and reboot. A second call undoes the first."""
-        response = await self._connection.call(self._machine.Rollback, [machine_pb2.RollbackRequest()], self._timeout)
+        response = await self._connection.call(self._machine.Rollback, machine_pb2.RollbackRequest(), self._timeout)
         self._connection.single(response.messages)
 
     @changes_machine
     async def shutdown(self, *, force: bool = False) -> str:
         """Request a shutdown, and return the actor ID of its events."""
         request = machine_pb2.ShutdownRequest(force=force)
-        response = await self._connection.call(self._machine.Shutdown, [request], self._timeout)
+        response = await self._connection.call(self._machine.Shutdown, request, self._timeout)
         return self._connection.single(response.messages).actor_id
 
     @changes_machine
@@ -327,7 +323,7 @@ class Client:
             user_disks_to_wipe=user_disks,
             mode=mode.value,
         )
-        response = await self._connection.call(self._machine.Reset, [request], self._timeout)
+        response = await self._connection.call(self._machine.Reset, request, self._timeout)
         return self._connection.single(response.messages).actor_id
 
     async def partitions(self) -> frozenset[str]:
@@ -354,13 +350,7 @@ class Client:
     async def system_images(self) -> list[str]:
         """Return the names of the images that the node has for its services and its upgrades."""
         request = machine_pb2.ImageListRequest(namespace=common_pb2.NS_SYSTEM)
-
-        async def list_all() -> list[str]:
-            return [
-                image.name async for image in self._connection.stream(self._machine.ImageList, request, self._timeout)
-            ]
-
-        return await self._with_retries(list_all)
+        return [image.name for image in await self._query_all(self._machine.ImageList, request)]
 
     async def pull(self, image: str, *, timeout: float = 600.0, is_installed: bool = True) -> None:
         """Pull the image of an installer or a service. Fails with NOT_FOUND if the image does not exist.
@@ -387,7 +377,7 @@ class Client:
 
     async def _pull_into(self, namespace: Any, image: str, timeout: float) -> None:
         request = machine_pb2.ImagePullRequest(namespace=namespace, reference=image)
-        call = partial(self._connection.call, self._machine.ImagePull, [request], timeout)
+        call = partial(self._connection.call, self._machine.ImagePull, request, timeout)
         self._connection.single((await self._with_retries(call, _CONNECTION_LOST)).messages)
 
     async def component(self, component: Component) -> ComponentImage:
@@ -424,7 +414,7 @@ class Client:
         """
         mode = machine_pb2.UpgradeRequest.POWERCYCLE if power_cycle else machine_pb2.UpgradeRequest.DEFAULT
         request = machine_pb2.UpgradeRequest(image=image, stage=stage, force=force, reboot_mode=mode)
-        response = await self._connection.call(self._machine.Upgrade, [request], timeout)
+        response = await self._connection.call(self._machine.Upgrade, request, timeout)
         return self._connection.single(response.messages).actor_id
 
     async def kubeconfig(self) -> str:
@@ -466,7 +456,7 @@ class Client:
     async def forfeit_leadership(self) -> None:
         """Transfer etcd leadership to another member, if this one is the leader."""
         request = machine_pb2.EtcdForfeitLeadershipRequest()
-        call = self._connection.call(self._machine.EtcdForfeitLeadership, [request], self._timeout)
+        call = self._connection.call(self._machine.EtcdForfeitLeadership, request, self._timeout)
         response = await self._if_etcd_runs(call)
         self._connection.single(response.messages)
 
@@ -474,7 +464,7 @@ class Client:
     async def remove_member(self, member: int) -> None:
         """Remove another etcd member by ID. Fails with NOT_FOUND if there is no such member."""
         request = machine_pb2.EtcdRemoveMemberByIDRequest(member_id=member)
-        response = await self._connection.call(self._machine.EtcdRemoveMemberByID, [request], self._timeout)
+        response = await self._connection.call(self._machine.EtcdRemoveMemberByID, request, self._timeout)
         self._connection.single(response.messages)
 
     async def etcd_snapshot(self, *, timeout: float = 60.0) -> AsyncIterator[bytes]:
@@ -494,7 +484,7 @@ class Client:
     @changes_machine
     async def etcd_defragment(self, *, timeout: float = 300.0) -> None:
         """Defragment this node's etcd member, which serves no requests meanwhile."""
-        response = await self._connection.call(self._machine.EtcdDefragment, [Empty()], timeout)
+        response = await self._connection.call(self._machine.EtcdDefragment, Empty(), timeout)
         self._connection.single(response.messages)
 
     async def etcd_alarms(self) -> tuple[EtcdAlarm, ...]:
@@ -505,7 +495,7 @@ class Client:
     @changes_machine
     async def etcd_disarm(self) -> None:
         """Disarm all etcd alarms."""
-        response = await self._connection.call(self._machine.EtcdAlarmDisarm, [Empty()], self._timeout)
+        response = await self._connection.call(self._machine.EtcdAlarmDisarm, Empty(), self._timeout)
         self._connection.single(response.messages)
 
     async def _if_etcd_runs(self, call: Awaitable[T]) -> T:
@@ -522,9 +512,8 @@ class Client:
                 return
             if etcd and etcd.state != "Running":
                 hint = f"see `talosctl -n {self._relay_to or self.address} service etcd` for why it is not running"
-                raise self._connection.error(
-                    Code.FAILED_PRECONDITION, f"etcd is {etcd.state}: {etcd.message}", hint=hint
-                )
+                message = f"etcd is {etcd.state}: {etcd.message}"
+                raise self._connection.error(Code.FAILED_PRECONDITION, message, hint=hint)
 
         return await hedged(call, check_service)
 
@@ -532,7 +521,7 @@ class Client:
         """Return the admin kubeconfig that Talos keeps for its own controllers; None if it cannot be read."""
         request = cosi_pb2.GetRequest(namespace="secrets", type="KubernetesSecrets.secrets.talos.dev", id="k8s-certs")
         try:
-            response = await self._connection.call(StateStub(self._connection.channel).Get, [request], timeout)
+            response = await self._connection.call(StateStub(self._connection.channel).Get, request, timeout)
         except TalosError:
             return None
         text = decode.stored_kubeconfig(response.resource.spec.proto_spec)
@@ -540,7 +529,13 @@ class Client:
         return text
 
     async def _query(self, method: ServiceMethod[Request, Response], request: Request, timeout: float = 0) -> Response:
-        return await self._with_retries(lambda: self._connection.call(method, [request], timeout or self._timeout))
+        return await self._with_retries(lambda: self._connection.call(method, request, timeout or self._timeout))
+
+    async def _query_all(self, method: ServiceMethod[Request, Response], request: Request) -> list[Response]:
+        async def read_stream() -> list[Response]:
+            return [response async for response in self._connection.stream(method, request, self._timeout)]
+
+        return await self._with_retries(read_stream)
 
     async def _spec(self, namespace: str, kind: str, name: str) -> bytes:
         """Return the serialized spec of a COSI resource."""
@@ -551,14 +546,8 @@ class Client:
         return (await self._query(StateStub(self._connection.channel).Get, request)).resource
 
     async def _list(self, namespace: str, kind: str) -> list[cosi_pb2.Resource]:
-        method = StateStub(self._connection.channel).List
         request = cosi_pb2.ListRequest(namespace=namespace, type=kind)
-
-        async def list_all() -> list[cosi_pb2.Resource]:
-            responses = self._connection.stream(method, request, self._timeout)
-            return [part.resource async for part in responses]
-
-        return await self._with_retries(list_all)
+        return [part.resource for part in await self._query_all(StateStub(self._connection.channel).List, request)]
 
     def _require(self, value: T | None, what: str) -> T:
         if value is None:
@@ -566,11 +555,7 @@ class Client:
         return value
 
     async def _collect(self, method: ServiceMethod[Request, common_pb2.Data], request: Request) -> bytes:
-        async def collect() -> bytes:
-            chunks = self._connection.stream(method, request, self._timeout)
-            return b"".join([chunk.bytes async for chunk in chunks])
-
-        return await self._with_retries(collect)
+        return b"".join(chunk.bytes for chunk in await self._query_all(method, request))
 
     async def _with_retries(self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = INTERRUPTED) -> T:
         for _ in range(self._attempts - 1):

@@ -89,15 +89,13 @@ class Connection:
         """Close the connection. Calls in flight fail."""
         self.channel.close()
 
-    async def call(
-        self, method: ServiceMethod[Request, Response], requests: Sequence[Request], timeout: float
-    ) -> Response:
+    async def call(self, method: ServiceMethod[Request, Response], request: Request, timeout: float) -> Response:
         """Make a call with a single response. Raises TalosError."""
         stream = method.open(timeout=timeout + _GRACE, metadata=self._metadata)
 
         async def exchange() -> Response | None:
             async with stream:
-                await _send(stream, requests)
+                await stream.send_message(request, end=True)
                 return await stream.recv_message()
 
         return self._require(await self._start(stream, exchange, timeout, method.name))
@@ -122,7 +120,7 @@ class Connection:
     ) -> AsyncGenerator[Response]:
         """Make a server-streaming call. The deadline applies to each response. Raises TalosError."""
         async with method.open(metadata=self._metadata) as stream:
-            await self._start(stream, lambda: _send(stream, [request]), timeout)
+            await self._start(stream, lambda: stream.send_message(request, end=True), timeout)
             while (response := await self._guarded(stream.recv_message, timeout)) is not None:
                 yield response
             await self._guarded(stream.recv_trailing_metadata, timeout)
@@ -134,7 +132,7 @@ class Connection:
         async with method.open(metadata=self._metadata) as stream:
 
             async def start() -> None:
-                await _send(stream, [request])
+                await stream.send_message(request, end=True)
                 await stream.recv_initial_metadata()
 
             await self._start(stream, start, timeout, method.name)
@@ -243,12 +241,6 @@ class Connection:
 
 async def _run(exchange: Callable[[], Awaitable[T]]) -> T:
     return await exchange()
-
-
-async def _send(stream: Stream[Request, Response], requests: Sequence[Request]) -> None:
-    for request in requests[:-1]:
-        await stream.send_message(request)
-    await stream.send_message(requests[-1], end=True)
 
 
 def _code(number: int) -> Code:

@@ -24,7 +24,9 @@ from talos_stacks.clients.talos.gen import (
 )
 from talos_stacks.clients.talos.machine_config import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
 from talos_stacks.core.machine_identity import MachineIdentity
+from talos_stacks.core.trees import find_value
 
+_TextLoader: Any = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # Every value stays a string.
 _MAX_KUBECONFIG = 1 << 20  # bytes
 _LAST_LINES = 3
 _ERROR = "Error: "
@@ -141,9 +143,8 @@ def cluster_name(spec: bytes) -> str | None:
 
 def machine_identity(configuration: str) -> MachineIdentity:
     """Return the identity in a machine config. Only its fields are read, so the config may be of any Talos release."""
-    loader = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # Every value stays a string.
     documents: dict[str, Any] = {}
-    for document in yaml.load_all(configuration, loader):
+    for document in yaml.load_all(configuration, _TextLoader):
         if isinstance(document, dict):
             documents[document.get("kind", "")] = document
     if "" not in documents:
@@ -154,9 +155,8 @@ def machine_identity(configuration: str) -> MachineIdentity:
     return MachineIdentity(cluster, hostname, "controlplane" if is_control_plane else "worker")
 
 
-def _text(value: Any, *path: str) -> str:
-    for key in path:
-        value = value.get(key) if isinstance(value, dict) else None
+def _text(tree: Any, *path: str) -> str:
+    value = find_value(tree, *path)
     return value if isinstance(value, str) and value not in ("null", "~") else ""
 
 
@@ -257,7 +257,7 @@ def passes_kernel_arguments(configuration: str) -> bool:
 
 def installs_unattended(configuration: str) -> bool:
     """Return whether a machine config has an UnattendedInstallConfig, which replaces Talos's install sequence."""
-    documents = yaml.load_all(configuration, getattr(yaml, "CBaseLoader", yaml.BaseLoader))
+    documents = yaml.load_all(configuration, _TextLoader)
     return any(_text(document, "kind") == "UnattendedInstallConfig" for document in documents)
 
 

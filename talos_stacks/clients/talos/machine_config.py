@@ -8,6 +8,8 @@ from typing import Any
 
 import yaml
 
+from talos_stacks.core.ports import KUBEPRISM_PORT
+from talos_stacks.core.trees import find_value
 from talos_stacks.machinery.component_arguments import Setting, settings_of
 from talos_stacks.machinery.releases.versions import ImageRef
 
@@ -92,11 +94,9 @@ def tag(image: str) -> str:
 
 def _arguments(document: Mapping[str, Any], component: Component) -> Iterator[Argument]:
     prefix = f"{component.document}:" if document.get("kind") else ".".join(component.path) + "."
-    section: Any = document
     if document.get("kind") not in (None, component.document):
         return
-    for key in () if document.get("kind") else component.path:
-        section = section.get(key) if isinstance(section, dict) else None
+    section = document if document.get("kind") else find_value(document, *component.path)
     if not isinstance(section, dict) or section.get("disabled") or section.get("enabled") is False:
         return
     key = "config" if document.get("kind") else "extraConfig"
@@ -130,7 +130,6 @@ def entry(node: yaml.Node | None, key: str) -> Any:
     return next((value for name, value in pairs if name.value == key), None)
 
 
-_Loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _INLINE, _EXTERNAL = "KubeInlineManifestConfig", "KubeExternalManifestConfig"
 _SETTINGS = (
     ("cluster", "controlPlane", "endpoint"),
@@ -151,11 +150,10 @@ _CLUSTER_SCOPED = """
     ValidatingWebhookConfiguration VolumeAttachment VolumeAttributesClass VolumeSnapshotClass
     VolumeSnapshotContent"""
 """The built-in kinds that are not namespaced."""
-_DEFAULT_PORT = 7445
-_DEFAULT_SERVER = f"https://127.0.0.1:{_DEFAULT_PORT}"
+_DEFAULT_SERVER = f"https://127.0.0.1:{KUBEPRISM_PORT}"
 
 
-class ManifestLoader(_Loader):  # type: ignore[misc]
+class ManifestLoader(_FastLoader):  # type: ignore[misc]
     """Reads dates and a bare ``=`` as strings, as Kubernetes does."""
 
 
@@ -177,7 +175,7 @@ class Declared:
 
 def declared(configuration: str) -> Declared:
     """Read a machine config, in the v1alpha1 or the multi-document form."""
-    documents = [item for item in yaml.load_all(configuration, Loader=_Loader) if isinstance(item, dict)]
+    documents = [item for item in yaml.load_all(configuration, Loader=_FastLoader) if isinstance(item, dict)]
     settings = [item for document in documents for item in _settings(document)]
     # The default is left out, so that it keeps the digest that earlier releases stored.
     if (server := _api_server(documents)) != _DEFAULT_SERVER:
@@ -232,24 +230,18 @@ def _settings(document: Mapping[str, Any]) -> Iterator[Any]:
     if document.get("kind") in _KINDS:
         yield document
     elif document.get("kind") is None:
-        yield from (_value_at(document, *path) for path in _SETTINGS)
+        yield from (find_value(document, *path) for path in _SETTINGS)
 
 
 def _api_server(documents: Iterable[Mapping[str, Any]]) -> str:
     """Return the URL that Talos gives to kube-proxy: KubePrism's, or else the cluster endpoint."""
     by_kind = {document.get("kind"): document for document in documents}
     v1alpha1 = by_kind.get(None)
-    kubeprism = by_kind.get("KubePrismConfig") or _value_at(v1alpha1, "machine", "features", "kubePrism") or {}
+    kubeprism = by_kind.get("KubePrismConfig") or find_value(v1alpha1, "machine", "features", "kubePrism") or {}
     if "KubePrismConfig" in by_kind or kubeprism.get("enabled"):
-        return f"https://127.0.0.1:{kubeprism.get('port') or _DEFAULT_PORT}"
-    cluster = by_kind.get("KubeClusterConfig") or _value_at(v1alpha1, "cluster", "controlPlane")
-    return str(_value_at(cluster, "endpoint"))
-
-
-def _value_at(value: Any, *path: str) -> Any:
-    for key in path:
-        value = value.get(key) if isinstance(value, dict) else None
-    return value
+        return f"https://127.0.0.1:{kubeprism.get('port') or KUBEPRISM_PORT}"
+    cluster = by_kind.get("KubeClusterConfig") or find_value(v1alpha1, "cluster", "controlPlane")
+    return str(find_value(cluster, "endpoint"))
 
 
 def parse_objects(text: str) -> list[Any] | None:
@@ -262,11 +254,6 @@ def parse_objects(text: str) -> list[Any] | None:
     return [item for it in mappings for item in (it["items"] if isinstance(it.get("items"), list) else (it,))]
 
 
-def objects_of(text: str) -> list[str]:
-    """Return ``Kind namespace/name`` for each object of an inline manifest; nothing if the YAML is invalid."""
-    return [display_name(item) for item in named_objects(text)]
-
-
 def named_objects(text: str) -> list[dict[str, Any]]:
     """Return the objects of an inline manifest that have metadata; nothing if the YAML is invalid."""
     objects = parse_objects(text) or ()
@@ -276,7 +263,7 @@ def named_objects(text: str) -> list[dict[str, Any]]:
 def cluster_scoped_kinds(objects: Iterable[Mapping[str, Any]]) -> set[str]:
     """Return the kinds that are not namespaced: the built-in ones, and those of the CRDs among these objects."""
     definitions = (item.get("spec") for item in objects if item.get("kind") == "CustomResourceDefinition")
-    custom = (_value_at(spec, "names", "kind") for spec in definitions if _value_at(spec, "scope") == "Cluster")
+    custom = (find_value(spec, "names", "kind") for spec in definitions if find_value(spec, "scope") == "Cluster")
     return {*_CLUSTER_SCOPED.split(), *map(str, custom)}
 
 
@@ -299,6 +286,5 @@ def dropped_objects(old: Sequence[Mapping[str, Any]], remaining: Sequence[Mappin
 def display_name(manifest: Mapping[str, Any]) -> str:
     """Return an object's ``Kind namespace/name``."""
     metadata = manifest["metadata"]
-    return (
-        f"{manifest.get('kind')} {'/'.join(str(metadata[key]) for key in ('namespace', 'name') if metadata.get(key))}"
-    )
+    name = "/".join(str(metadata[key]) for key in ("namespace", "name") if metadata.get(key))
+    return f"{manifest.get('kind')} {name}"

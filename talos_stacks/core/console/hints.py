@@ -9,11 +9,9 @@ A user's text is never a hint. A message has it in double quotes, in the line of
 
 import os
 import re
-from collections.abc import Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
+from contextlib import AbstractContextManager
 
-from talos_stacks.core.environment import qualify_hints
+from talos_stacks.core.environment import Scoped, qualify_hints
 from talos_stacks.core.internal_variables import LAB_PREFIX
 
 STACK_COMMANDS = (
@@ -59,23 +57,12 @@ _COMMAND_OR_DATA = re.compile(
 _LEFT_OUT = "\ufdd2"
 
 
-@dataclass
-class _Selection:
-    stack: str = ""
+_stack = Scoped("")
 
 
-_selection = _Selection()
-
-
-@contextmanager
-def hints_for(stack: str) -> Iterator[None]:
+def hints_for(stack: str) -> AbstractContextManager[None]:
     """Add this stack to suggested commands during the block. With "", they select the right stack by themselves."""
-    before = _selection.stack
-    _selection.stack = stack
-    try:
-        yield
-    finally:
-        _selection.stack = before
+    return _stack.using(stack)
 
 
 def address_hints(text: str) -> str:
@@ -89,8 +76,8 @@ def address_hints(text: str) -> str:
     if _LEFT_OUT in text:
         return text
     text = _COMMAND_OR_DATA.sub(leave_out, text)
-    if _selection.stack:
-        text = _WITHOUT_STACK.sub(lambda match: f"`{match['command']} --stack {_selection.stack}", text)
+    if _stack.value:
+        text = _WITHOUT_STACK.sub(lambda match: f"`{match['command']} --stack {_stack.value}", text)
     if prefix := os.environ.get(LAB_PREFIX):
         text = _enter_lab(prefix, text)
     pieces = qualify_hints(text).split(_LEFT_OUT)

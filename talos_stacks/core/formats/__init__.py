@@ -6,7 +6,7 @@ so all other code knows one format. ``stack_file`` has those of stack files, ``s
 
 These readers of old data are elsewhere, because they register resources or need more than the stored data:
 
-- ``components/state/migrations.py`` and ``components/state/migrations.py``: old resources
+- ``components/state/migrations.py``: old resources
 - ``components/changes/kubernetes_version.py``: the images that an early import pinned in a patch
 - ``talos_stacks/state/leftovers.py``: the entries that an old replacement left in the state
 - ``talos_stacks/lifecycle/node_removal/run.py``: a Membership without the identity of its machine

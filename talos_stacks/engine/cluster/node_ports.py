@@ -8,6 +8,7 @@ from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.errors import CliError
+from talos_stacks.core.internal_variables import stacks_with_open_ports
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.stack_file import StackFile
@@ -22,11 +23,7 @@ def has_closed_ports(topology: Topology) -> bool:
 
 def can_reach_nodes(stack: StackFile, topology: Topology) -> bool:
     """Return whether the route to the nodes needs no ports, or this command has opened them."""
-    if not has_closed_ports(topology):
-        return True
-    from talos_stacks.engine.ports.port_access import is_keeping_ports  # slow to import
-
-    return is_keeping_ports(stack.name)
+    return not has_closed_ports(topology) or stack.name in stacks_with_open_ports()
 
 
 def note_closed_ports(topology: Topology) -> None:

@@ -89,15 +89,9 @@ async def serve_plugin(
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
     print(port, flush=True)  # noqa: T201 - the plugin protocol
-    watcher = asyncio.create_task(_stop_when_orphaned(parent, stop))
-    await stop.wait()
-    watcher.cancel()
+    while not stop.is_set() and os.getppid() == parent:
+        with contextlib.suppress(TimeoutError):
+            await asyncio.wait_for(stop.wait(), _PARENT_POLL)
     if on_stop:
         await on_stop()
     await server.stop(grace=_GRACE)
-
-
-async def _stop_when_orphaned(parent: int, stop: asyncio.Event) -> None:
-    while os.getppid() == parent:
-        await asyncio.sleep(_PARENT_POLL)
-    stop.set()

@@ -13,6 +13,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.internal_variables import stacks_with_open_ports
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.engine.invocation import is_enabled
+from talos_stacks.engine.plugin.resources.base import Call, Values
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.installation import UNVERIFIED, may_reconfigure, reconfigure_hint
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, all_of, assume
@@ -134,28 +135,19 @@ async def _was_removed(spec: Membership, client_pool: ClientPool, wait_options: 
     return not spec.is_control_plane or await EtcdMembership(spec, client_pool, wait_options).is_member() is False
 
 
-async def kubernetes(
-    nodes: Sequence[Mapping[str, Any]],
-    spec: KubernetesTarget,
-    credentials: Credentials,
-    previous: Sequence[Mapping[str, Any]] = (),
-    report: Report = lambda _: None,
-    *,
-    stack: str = "",
-    warned: set[str] | None = None,
-) -> list[dict[str, Any]]:
-    """Return ``nodes`` with their configured images. An unreachable node keeps its state, from ``previous``."""
-    last = {entry["node"]: entry["images"] for entry in previous}
+async def kubernetes(state: Values, call: Call) -> list[dict[str, Any]]:
+    """Return the nodes of a Kubernetes resource with their configured images. An unreachable node keeps its state."""
+    last = {entry["node"]: entry["images"] for entry in state["outputs"]["nodes"]}
     slots = asyncio.Semaphore(_MAX_CONCURRENT)
 
     async def read_node(node: Mapping[str, Any], member: NodeImages) -> dict[str, Any]:
         async with slots:
-            answer = await _images(client_pool, member, stack)
-        live = or_stored(answer, {}, node["node"], report, is_held=bool(node.get(HOLD)), warned=warned)
+            answer = await _images(client_pool, member, call.stack)
+        live = or_stored(answer, {}, node["node"], call.report, is_held=bool(node.get(HOLD)), warned=call.warned)
         return {**node, "images": live or last.get(node["node"], member.images)}
 
-    async with QUICK_PROBE.client_pool(credentials) as client_pool:
-        return await all_of(map(read_node, nodes, spec.members))
+    async with QUICK_PROBE.client_pool(call.credentials) as client_pool:
+        return await all_of(map(read_node, state["nodes"], KubernetesTarget.of(state).members))
 
 
 async def _images(client_pool: ClientPool, member: NodeImages, stack: str) -> Mapping[str, str] | Unknown:
@@ -196,9 +188,8 @@ async def secrets(spec: Secrets, credentials: Credentials) -> dict[str, Any] | U
             applying = Applier(api, inventory_name=ownership.SECRETS_INVENTORY, dry_run=True)
             removed = await find_removed_secrets(spec, applying, client_pool)
             resolved = await applying.resolve({"": spec.objects}, removed)
-            untracked = resolved.keys() - await ownership.read_inventory(
-                api, ownership.SECRETS_INVENTORY
-            )  # as in an older etcd snapshot
+            inventory = await ownership.read_inventory(api, ownership.SECRETS_INVENTORY)
+            untracked = resolved.keys() - inventory  # as in an older etcd snapshot
             drift = dict.fromkeys(map(str, untracked), "is not in the inventory") | _drift(await applying.run(resolved))
     except (NotReady, TalosError, CredentialsError, KubernetesError) as error:
         return Unknown.from_error(error)

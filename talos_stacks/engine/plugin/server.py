@@ -10,26 +10,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import grpc
+from pulumi.provider.experimental import provider as sdk
 from pulumi.provider.experimental.property_value import PropertyValue
-from pulumi.provider.experimental.provider import (
-    CheckFailure,
-    CheckRequest,
-    CheckResponse,
-    ConfigureRequest,
-    ConfigureResponse,
-    CreateRequest,
-    CreateResponse,
-    DeleteRequest,
-    DiffRequest,
-    DiffResponse,
-    InvokeRequest,
-    InvokeResponse,
-    Provider,
-    ReadRequest,
-    ReadResponse,
-    UpdateRequest,
-    UpdateResponse,
-)
 from pulumi.provider.experimental.server import ProviderServicer
 from pulumi.runtime import rpc
 
@@ -120,7 +102,7 @@ _KEYS = ("accessKey", "secretKey")
 """The configuration keys for a cloud's API and object storage. Such a provider has no Talos credentials."""
 
 
-class Plugin(Provider):
+class Plugin(sdk.Provider):
     """Dispatches requests to the resources. Credentials are provider configuration, so the state has them only once.
 
     Only create, update, read and delete contact nodes. A preview compares inputs with the state.
@@ -141,15 +123,15 @@ class Plugin(Provider):
         self._save_cluster: Callable[[], Awaitable[None]] | None = None
         self._snapshot: DestroySnapshot | None = None
 
-    async def check_config(self, request: CheckRequest) -> CheckResponse:
+    async def check_config(self, request: sdk.CheckRequest) -> sdk.CheckResponse:
         """Accept the configuration unchanged."""
-        return CheckResponse(request.new_inputs, [])
+        return sdk.CheckResponse(request.new_inputs, [])
 
-    async def diff_config(self, request: DiffRequest) -> DiffResponse:
+    async def diff_config(self, request: sdk.DiffRequest) -> sdk.DiffResponse:
         """Let the engine do the diff, because the SDK encodes ``changes=True`` as the value for "no changes"."""
-        return DiffResponse()
+        return sdk.DiffResponse()
 
-    async def configure(self, request: ConfigureRequest) -> ConfigureResponse:
+    async def configure(self, request: sdk.ConfigureRequest) -> sdk.ConfigureResponse:
         """Store the credentials."""
         config = plain(request.args)
         add_credentials(config)
@@ -160,7 +142,7 @@ class Plugin(Provider):
             for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _REMOTE_ACCESS, _HEALTH_CHECKS, REMOVAL)
             if config.get(name)
         }
-        return ConfigureResponse(supports_preview=True)
+        return sdk.ConfigureResponse(supports_preview=True)
 
     async def prepare_destroy(self, urn: str, provider_id: str) -> None:
         """Check a plain `pulumi destroy`, if this provider has the cluster's nodes. Raises OperationError."""
@@ -183,7 +165,7 @@ class Plugin(Provider):
         self._open_ports = checked.ports.opened
         self._snapshot = checked.snapshot
 
-    async def invoke(self, request: InvokeRequest) -> InvokeResponse:
+    async def invoke(self, request: sdk.InvokeRequest) -> sdk.InvokeResponse:
         """Remember the VMs that this update will delete, to check each after its node's removal."""
         from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms  # slow to import
 
@@ -192,9 +174,9 @@ class Plugin(Provider):
         vms = LeavingVms.parse(plain(request.args)["vms"])
         add_secrets([vms.login.token])
         self._require_own_vm = vms.require_own_vm
-        return InvokeResponse()
+        return sdk.InvokeResponse()
 
-    async def check(self, request: CheckRequest) -> CheckResponse:
+    async def check(self, request: sdk.CheckRequest) -> sdk.CheckResponse:
         """Validate the inputs. ``Servicer`` adds them to the response."""
         inputs = plain(request.new_inputs)
         failures = list(resource_of(request.urn).failures(inputs))
@@ -202,9 +184,9 @@ class Plugin(Provider):
             self._remember_control_planes(inputs)
             if isinstance(roster := inputs.get(ROSTER), str):
                 self._roster |= Roster.parse(roster)
-        return CheckResponse(None, [CheckFailure(*failure) for failure in failures])
+        return sdk.CheckResponse(None, [sdk.CheckFailure(*failure) for failure in failures])
 
-    async def diff(self, request: DiffRequest) -> DiffResponse:
+    async def diff(self, request: sdk.DiffRequest) -> sdk.DiffResponse:
         """Compare the inputs with the state."""
         inputs = plain(request.new_inputs)
         response = resource_of(request.urn).diff(plain(request.old_state), inputs)
@@ -212,24 +194,24 @@ class Plugin(Provider):
             return difference([REPEAT])
         return response
 
-    async def create(self, request: CreateRequest) -> CreateResponse:
+    async def create(self, request: sdk.CreateRequest) -> sdk.CreateResponse:
         """Create a resource. Its ID is its name."""
         if request.preview:
             planned = resource_of(request.urn).planned({}, plain(request.properties))
-            return CreateResponse(None, with_changes(request.properties, planned))
+            return sdk.CreateResponse(None, with_changes(request.properties, planned))
         operation = resource_of(request.urn).create(plain(request.properties), self._call(request.urn))
         properties = with_changes(request.properties, await self._interruptible(operation))
-        return CreateResponse(request.urn.rpartition("::")[2], properties)
+        return sdk.CreateResponse(request.urn.rpartition("::")[2], properties)
 
-    async def update(self, request: UpdateRequest) -> UpdateResponse:
+    async def update(self, request: sdk.UpdateRequest) -> sdk.UpdateResponse:
         """Update a resource."""
         state, inputs = plain(request.olds), plain(request.news)
         if request.preview:
-            return UpdateResponse(with_changes(request.news, resource_of(request.urn).planned(state, inputs)))
+            return sdk.UpdateResponse(with_changes(request.news, resource_of(request.urn).planned(state, inputs)))
         operation = resource_of(request.urn).update(state, inputs, self._call(request.urn))
-        return UpdateResponse(with_changes(request.news, await self._interruptible(operation)))
+        return sdk.UpdateResponse(with_changes(request.news, await self._interruptible(operation)))
 
-    async def read(self, request: ReadRequest) -> ReadResponse:
+    async def read(self, request: sdk.ReadRequest) -> sdk.ReadResponse:
         """Read a resource's live state, using the inputs of the last update."""
         outputs = plain(request.properties)
         state = outputs | plain(request.inputs) | {"outputs": outputs}
@@ -238,7 +220,7 @@ class Plugin(Provider):
             await self._warn_of_expiry(request.urn)
         operation = resource_of(request.urn).read(state, self._call(request.urn))
         properties = with_changes(request.properties, await self._interruptible(operation))
-        return ReadResponse(request.resource_id, properties, dict(request.inputs))
+        return sdk.ReadResponse(request.resource_id, properties, dict(request.inputs))
 
     async def _warn_of_expiry(self, urn: str) -> None:
         """A node that rejects the certificate seems unreachable, and a refresh leaves such a node as it is."""
@@ -253,7 +235,7 @@ class Plugin(Provider):
                     f" {expiry:%Y-%m-%d}; renew it with `talos-stacks recover`, and refresh again",
                 )
 
-    async def delete(self, request: DeleteRequest) -> None:
+    async def delete(self, request: sdk.DeleteRequest) -> None:
         """Delete a resource."""
         state = plain(request.properties)
         self._remember_control_planes(state)
@@ -308,16 +290,13 @@ class Plugin(Provider):
 
     def _call(self, urn: str) -> Call:
         self._use_routes()
-        cloud, checks = self._credentials.get(_CLOUD, ""), HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, ""))
-        removal = json.loads(self._credentials.get(REMOVAL, "{}"))
-        report = partial(self._log.info, urn)
         return Call(
             identity=self._load_credentials,
-            report=report,
+            report=partial(self._log.info, urn),
             keys=self._keys,
-            cloud=cloud,
-            health_checks=checks,
-            removal=removal,
+            cloud=self._credentials.get(_CLOUD, ""),
+            health_checks=HealthChecks.parse(self._credentials.get(_HEALTH_CHECKS, "")),
+            removal=json.loads(self._credentials.get(REMOVAL, "{}")),
             roster=self._roster,
             stack=stack_of(urn),
             warned=self._warned,

@@ -65,7 +65,7 @@ def open_ports(stack: PulumiStack, purpose: Purpose = Purpose.REPAIR) -> Iterato
     The block adds the address of each node that it resets to the yielded set, so that its port is always closed.
     """
     resetting: set[str] = set()
-    if purpose in (Purpose.COMMAND, Purpose.PREVIEW) and is_keeping_ports(stack.short_name):
+    if purpose in (Purpose.COMMAND, Purpose.PREVIEW) and stack.short_name in stacks_with_open_ports():
         yield resetting
         return
     try:
@@ -80,11 +80,6 @@ def open_ports(stack: PulumiStack, purpose: Purpose = Purpose.REPAIR) -> Iterato
             yield resetting
     except PortForwardError as error:
         raise PulumiError(str(error)) from None
-
-
-def is_keeping_ports(name: str) -> bool:
-    """Return whether this process or its parent is in a block of ``open_ports`` for the stack with this short name."""
-    return name in stacks_with_open_ports()
 
 
 @contextlib.contextmanager

@@ -17,22 +17,9 @@ from pathlib import Path
 
 from talos_stacks.core.environment import user_cache
 from talos_stacks.engine.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch
+from talos_stacks.engine.tools import sources
 from talos_stacks.engine.tools.build import BuildPlan, ToolError, build
-from talos_stacks.engine.tools.sources import (
-    DOWNLOADS_VARIABLE,
-    FALLBACK_VARIABLE,
-    PIN_VARIABLE,
-    RECEIPT,
-    Release,
-    current_platform,
-    download_host,
-    is_fallback_allowed,
-    parse_checksums,
-    read_pins,
-    record_checksums,
-    require_agreement,
-    requires_pinned_pulumi,
-)
+from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, FALLBACK_VARIABLE, PIN_VARIABLE, Release
 
 __all__ = ["HELM", "PULUMI", "Tool", "ToolError", "ensure_tool"]
 
@@ -70,16 +57,15 @@ class Tool:
     @property
     def version(self) -> str:
         """The pinned version, such as 3.6.5."""
-        match = re.search(
-            rf"{re.escape(self.module)} v(\d+\.\d+\.\d+)", (self.folder / "go.mod").read_text(encoding="utf-8")
-        )
+        requirements = (self.folder / "go.mod").read_text(encoding="utf-8")
+        match = re.search(rf"{re.escape(self.module)} v(\d+\.\d+\.\d+)", requirements)
         if not match:
             raise ToolError(f"{self.folder / 'go.mod'} does not pin {self.module}")
         return match.group(1)
 
     def pinned_checksums(self) -> dict[str, str]:
         """Return the SHA-256 of each pinned archive."""
-        return read_pins(self.folder)
+        return sources.read_pins(self.folder)
 
 
 PULUMI = Tool(
@@ -132,16 +118,14 @@ def ensure_tool(tool: Tool, report: Callable[[str], None] = print, *, path: str 
 
 def _reconcile_with_project(tool: Tool, folder: Path, report: Callable[[str], None]) -> None:
     """Compare a cached release with this project's checksums, or record it. Another project may have downloaded it."""
-    if not (folder / RECEIPT).exists():  # Release 0.11.0 left none.
+    if not (folder / sources.RECEIPT).exists():  # Release 0.11.0 left none.
         return
-    checksums, pins = (
-        parse_checksums((folder / RECEIPT).read_text(encoding="utf-8")),
-        (tool.released_with or tool).pinned_checksums(),
-    )
-    require_agreement(checksums, pins, str(folder), "delete that folder to download it again")
-    if download_host():
+    checksums = sources.parse_checksums((folder / sources.RECEIPT).read_text(encoding="utf-8"))
+    pins = (tool.released_with or tool).pinned_checksums()
+    sources.require_agreement(checksums, pins, str(folder), "delete that folder to download it again")
+    if sources.download_host():
         with suppress(OSError):  # a read-only project
-            record_checksums(checksums, pins, report)
+            sources.record_checksums(checksums, pins, report)
 
 
 def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
@@ -155,12 +139,12 @@ def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
             return _download(tool, source.release, report)
         except UnavailableError as error:
             problem = f"{problem}, its download is not possible ({error})"
-            if not is_fallback_allowed():
+            if not sources.is_fallback_allowed():
                 raise ToolError(
                     f"{problem}, and {FALLBACK_VARIABLE} is off; install {tool.name} from {page}, or set"
                     f" {DOWNLOADS_VARIABLE} to a mirror"
                 ) from None
-            if download_host():
+            if sources.download_host():
                 report(f"==> cannot download {tool.name}: {error}")
     linker = tool.linker_flags.format(version=tool.version)
     build(BuildPlan(tool.folder, tool.package, _build_path(tool), linker, tool.build_time, problem, page), report)
@@ -172,17 +156,19 @@ def _download(tool: Tool, release: Release, report: Callable[[str], None]) -> Pa
     from talos_stacks.engine.tools.download import DownloadPlan, UnavailableError, download
 
     source = tool.released_with or tool
-    if not (host := download_host()):
+    if not (host := sources.download_host()):
         raise UnavailableError(f"{DOWNLOADS_VARIABLE} is off")
-    if not (archive := release.archives(source.version).get(current_platform())):
-        raise UnavailableError(f"there is none for {current_platform()}")
+    if not (archive := release.archives(source.version).get(sources.current_platform())):
+        raise UnavailableError(f"there is none for {sources.current_platform()}")
     plan = DownloadPlan(
         release,
         source.version,
         archive,
         pins=source.pinned_checksums(),
         host=host,
-        timeout=_TIMEOUT_BEFORE_BUILD if is_fallback_allowed() and shutil.which("go") else _TIMEOUT_BEFORE_ERROR,
+        timeout=_TIMEOUT_BEFORE_BUILD
+        if sources.is_fallback_allowed() and shutil.which("go")
+        else _TIMEOUT_BEFORE_ERROR,
         program=cache_folder() / "released" / f"{source.name}-{source.version}" / "bin" / tool.name,
         is_usable=lambda program: not version_problem(tool, program),
     )
@@ -222,7 +208,7 @@ def version_problem(tool: Tool, program: Path) -> str:
     version = version_of(tool, program)
     if version is None:
         return f"{program} does not report its version"
-    if tool is PULUMI and requires_pinned_pulumi() and format_version(version) != tool.version:
+    if tool is PULUMI and sources.requires_pinned_pulumi() and format_version(version) != tool.version:
         required = f"{tool.version} is required unless {PIN_VARIABLE} is off"
         return f"{program} is {tool.name} {format_version(version)}, but {required}"
     if version >= tool.oldest and version[: tool.fixed_components] == tool.oldest[: tool.fixed_components]:

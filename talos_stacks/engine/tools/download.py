@@ -19,21 +19,9 @@ import httpx
 
 from talos_stacks.clients.http_clients import blocking_client
 from talos_stacks.engine.locks import hold
+from talos_stacks.engine.tools import sources
 from talos_stacks.engine.tools.build import ToolError
-from talos_stacks.engine.tools.sources import (
-    DOWNLOADS_VARIABLE,
-    GITHUB,
-    RECEIPT,
-    RECORD,
-    Release,
-    format_checksums,
-    is_mirror,
-    known_checksums,
-    origin,
-    parse_checksums,
-    record_or_warn,
-    require_agreement,
-)
+from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, GITHUB, RECEIPT, RECORD, Release
 
 _CHUNK_SIZE = 64 * 1024
 
@@ -131,7 +119,7 @@ def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
         unpacked.mkdir(parents=True)
         try:
             checksums = _fetch_verified(plan, staging / plan.archive, report)
-            (unpacked / RECEIPT).write_text(format_checksums(checksums), encoding="utf-8")
+            (unpacked / RECEIPT).write_text(sources.format_checksums(checksums), encoding="utf-8")
             _unpack(staging / plan.archive, plan.release.programs, unpacked)
             if not plan.is_usable(unpacked / plan.program.name):
                 raise UnavailableError(f"{plan.archive} has no {plan.program.name} that runs on this machine")
@@ -146,22 +134,22 @@ def download(plan: DownloadPlan, report: Callable[[str], None]) -> None:
 def published_checksums(release: Release, version: str, host: str, timeout: float) -> dict[str, str]:
     """Return the SHA-256 of each platform's archive from the release's checksum file. Raises UnavailableError."""
     url = release.url(host, version, release.checksums_name)
-    listed = parse_checksums(b"".join(read_chunks(url, timeout=timeout, limit=_MIB)).decode(errors="replace"))
+    listed = sources.parse_checksums(b"".join(read_chunks(url, timeout=timeout, limit=_MIB)).decode(errors="replace"))
     return {name: listed[name] for name in release.archives(version).values() if name in listed}
 
 
 def record_published(published: Mapping[str, str], pins: Mapping[str, str], report: Callable[[str], None]) -> None:
     """Record the checksums of a maker's release. Raises ToolError if one has changed since it was recorded."""
-    require_agreement(published, pins, "the release", "nothing was installed. Ask its maker why it has changed")
-    record_or_warn(published, pins, report)
+    sources.require_agreement(published, pins, "the release", "nothing was installed. Ask its maker why it has changed")
+    sources.record_or_warn(published, pins, report)
 
 
 def _fetch_verified(plan: DownloadPlan, path: Path, report: Callable[[str], None]) -> dict[str, str]:
     """Save the archive at ``path``, and return the release's checksums. Raises ToolError for a wrong or unknown one."""
-    known, source = known_checksums(plan.pins), origin(plan.archive, plan.pins)
+    known, source = sources.known_checksums(plan.pins), sources.origin(plan.archive, plan.pins)
     checksums = {name: known[name] for name in plan.release.archives(plan.version).values() if name in known}
     is_new = plan.archive not in checksums
-    if is_new and is_mirror(plan.host):
+    if is_new and sources.is_mirror(plan.host):
         url = plan.release.url(GITHUB, plan.version, plan.release.checksums_name)
         raise ToolError(
             f"{plan.archive} was not downloaded from the mirror in {DOWNLOADS_VARIABLE}, because no checksum is known"

@@ -23,25 +23,10 @@ from talos_stacks.core.console.wrapping import write_message
 from talos_stacks.engine.flags import flag_names, parse_arguments, starts_plugins
 from talos_stacks.engine.launcher import NO_UPDATE_CHECK, Launch
 from talos_stacks.engine.locks import hold
-from talos_stacks.engine.tools import PULUMI
+from talos_stacks.engine.tools import PULUMI, sources
 from talos_stacks.engine.tools.build import ToolError
 from talos_stacks.engine.tools.shims import find_language_host
-from talos_stacks.engine.tools.sources import (
-    DOWNLOADS_VARIABLE,
-    PLATFORMS,
-    RECEIPT,
-    RECORD,
-    asset_url,
-    current_platform,
-    download_host,
-    is_mirror,
-    known_checksums,
-    origin,
-    read_pins,
-    record_checksums,
-    record_or_warn,
-    use_project,
-)
+from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, RECEIPT, RECORD
 from talos_stacks.project import LOCK_FILE, is_project, is_simulated
 
 PINS_FOLDER = Path(__file__).parent
@@ -61,8 +46,6 @@ class Plugin:
     @property
     def version(self) -> str:
         """The version of the installed SDK, which asks Pulumi for exactly this version of the plugin."""
-        from importlib.metadata import version  # slow to import
-
         return version(self.distribution)
 
     @property
@@ -73,11 +56,11 @@ class Plugin:
     def archives(self) -> dict[str, str]:
         """Return the name of the archive for each platform, as Pulumi's ``standardAssetName`` forms it."""
         prefix = f"pulumi-resource-{self.name}-v{self.version}"
-        return {platform: f"{prefix}-{platform}.tar.gz" for platform in PLATFORMS}
+        return {platform: f"{prefix}-{platform}.tar.gz" for platform in sources.PLATFORMS}
 
     def url(self, host: str, archive: str) -> str:
         """Return the URL of one of its archives."""
-        return asset_url(host, self.repository, self.version, archive)
+        return sources.asset_url(host, self.repository, self.version, archive)
 
     def published_checksum(self, host: str, archive: str) -> str:
         """Download one of its archives, and return the SHA-256. Raises UnavailableError."""
@@ -104,17 +87,17 @@ def plugin_cache() -> Path:
 
 def pinned_checksums() -> dict[str, str]:
     """Return the SHA-256 of each plugin archive. A release has all of them, and a source checkout may have none."""
-    return read_pins(PINS_FOLDER)
+    return sources.read_pins(PINS_FOLDER)
 
 
 def is_verified(plugin: Plugin) -> bool:
     """Return whether the plugin in Pulumi's cache is from a verified archive that this project does not contradict."""
-    receipt, known = _receipt(plugin), known_checksums(pinned_checksums())
+    receipt, known = _receipt(plugin), sources.known_checksums(pinned_checksums())
     return bool(receipt) and all(known.get(name, checksum) == checksum for name, checksum in receipt.items())
 
 
 def _receipt(plugin: Plugin) -> dict[str, str]:
-    path, archive = plugin.folder / RECEIPT, plugin.archives().get(current_platform())
+    path, archive = plugin.folder / RECEIPT, plugin.archives().get(sources.current_platform())
     checksum = path.read_text(encoding="utf-8").strip() if path.is_file() else ""
     return {archive: checksum} if archive and checksum else {}
 
@@ -126,7 +109,7 @@ def install_plugins(
 
     Unless they ``are_required``, an impossible download is only reported, because a stack needs at most two plugins.
     """
-    host = download_host()
+    host = sources.download_host()
     if host is None:
         return
     for plugin in plugins:
@@ -134,7 +117,7 @@ def install_plugins(
             continue
         if is_verified(plugin):  # perhaps for another project
             with suppress(OSError):  # a read-only project
-                record_checksums(_receipt(plugin), pinned_checksums(), report)
+                sources.record_checksums(_receipt(plugin), pinned_checksums(), report)
             continue
         plugin_cache().mkdir(parents=True, exist_ok=True)
         lock = plugin_cache().with_name("talos-stacks-plugins.lock")
@@ -154,22 +137,24 @@ def install_plugins(
 def record_plugins(host: str, report: Callable[[str], None]) -> None:
     """Record the plugins' checksums for all platforms from their makers' releases. Raises UnavailableError."""
     pins = pinned_checksums()
-    known = known_checksums(pins)
+    known = sources.known_checksums(pins)
     for plugin in PLUGINS:
         if missing := [name for name in plugin.archives().values() if name not in known]:
             report(f"==> reading the checksums of the plugin {plugin.name} for other platforms, once")
-            record_or_warn({name: plugin.published_checksum(host, name) for name in missing}, pins, report)
+            sources.record_or_warn({name: plugin.published_checksum(host, name) for name in missing}, pins, report)
 
 
 def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], None]) -> str:
     """Install a plugin, or return why it cannot be downloaded and what to do."""
     from talos_stacks.engine.tools.download import UnavailableError, require_checksum, save  # httpx is slow to import
 
-    name, pins = plugin.archives().get(current_platform()), pinned_checksums()
+    name, pins = plugin.archives().get(sources.current_platform()), pinned_checksums()
     if name is None:
-        return f"there is none for {current_platform()}; install it yourself, and set {DOWNLOADS_VARIABLE} to off"
-    expected = known_checksums(pins).get(name)
-    if expected is None and is_mirror(host):
+        return (
+            f"there is none for {sources.current_platform()}; install it yourself, and set {DOWNLOADS_VARIABLE} to off"
+        )
+    expected = sources.known_checksums(pins).get(name)
+    if expected is None and sources.is_mirror(host):
         return (
             f"no checksum is known for it, so the mirror in {DOWNLOADS_VARIABLE} is not used; run"
             f" `talos-stacks pulumi plugin install` in the project without that variable, and commit {RECORD}"
@@ -182,13 +167,13 @@ def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], No
         except UnavailableError as error:
             return f"{error}; set {DOWNLOADS_VARIABLE} to a mirror, or to off if you install the plugins yourself"
         if expected:
-            require_checksum(name, actual, expected, origin(name, pins))
+            require_checksum(name, actual, expected, sources.origin(name, pins))
         arguments = ["plugin", "install", "resource", plugin.name, plugin.version, "--reinstall", f"--file={archive}"]
         result = Launch([str(pulumi), *arguments], {**os.environ, **NO_UPDATE_CHECK}).capture()
     if result.returncode:
         raise ToolError(f"Pulumi cannot install {name}: {result.stderr.strip()}")
     (plugin.folder / RECEIPT).write_text(f"{actual}\n", encoding="utf-8")
-    record_or_warn({name: actual}, pins, report)
+    sources.record_or_warn({name: actual}, pins, report)
     return ""
 
 
@@ -208,9 +193,12 @@ def prepare_downloads(pulumi: Path, arguments: Sequence[str], project: Path) -> 
         _require_environment(pulumi, project)
         _install_once(pulumi, project)
     elif words[0] == "install" or words[:2] == ["plugin", "install"]:
-        with use_project(project):
-            _install_on_request(pulumi, words, has_file=bool(flags & {"-f", "--file"}))
-            if words[0] == "plugin" and not _PLUGIN_KINDS & {*words} and is_project(project):
+        is_named = bool(_PLUGIN_KINDS & {*words})
+        with sources.use_project(project):
+            if not flags & {"-f", "--file"}:  # If our download fails, Pulumi must not fetch the plugin unverified.
+                requested = (plugin for plugin in PLUGINS if plugin.name in words or not is_named)
+                install_plugins(pulumi, requested, _report, are_required=True)
+            if words[0] == "plugin" and not is_named and is_project(project):
                 _record_all_platforms()
     return {NO_ACQUISITION: os.environ.get(NO_ACQUISITION) or "true"}
 
@@ -218,36 +206,23 @@ def prepare_downloads(pulumi: Path, arguments: Sequence[str], project: Path) -> 
 @cache
 def _install_once(pulumi: Path, project: Path) -> None:
     """Do not wait for an unreachable server again each time that a command runs Pulumi."""
-    with use_project(project):
+    with sources.use_project(project):
         install_plugins(pulumi, PLUGINS, _report)
-
-
-def _install_on_request(pulumi: Path, words: Sequence[str], *, has_file: bool) -> None:
-    """Raise ToolError if a requested plugin cannot be downloaded, because Pulumi would then fetch it unverified."""
-    is_named = bool(_PLUGIN_KINDS & {*words})
-    if not has_file:
-        requested = (plugin for plugin in PLUGINS if plugin.name in words or not is_named)
-        install_plugins(pulumi, requested, _report, are_required=True)
 
 
 def _record_all_platforms() -> None:
     """Record what another machine needs to download Pulumi and the plugins from a mirror. Raises ToolError."""
-    from talos_stacks.engine.tools.download import (  # slow to import
-        UnavailableError,
-        published_checksums,
-        record_published,
-    )
+    from talos_stacks.engine.tools import download  # httpx is slow to import
 
-    host, pins = download_host(), PULUMI.pinned_checksums()
-    if host is None or is_mirror(host) or PULUMI.release is None:
+    host, pins = sources.download_host(), PULUMI.pinned_checksums()
+    if host is None or sources.is_mirror(host) or PULUMI.release is None:
         return
     try:
-        if {*PULUMI.release.archives(PULUMI.version).values()} - known_checksums(pins).keys():
-            record_published(
-                published_checksums(PULUMI.release, PULUMI.version, host, _CHECKSUMS_TIMEOUT), pins, _report
-            )
+        if {*PULUMI.release.archives(PULUMI.version).values()} - sources.known_checksums(pins).keys():
+            published = download.published_checksums(PULUMI.release, PULUMI.version, host, _CHECKSUMS_TIMEOUT)
+            download.record_published(published, pins, _report)
         record_plugins(host, _report)
-    except UnavailableError as error:
+    except download.UnavailableError as error:
         raise ToolError(f"cannot record all checksums in {RECORD}: {error}; run this command again") from None
 
 

@@ -3,12 +3,13 @@
 import os
 import platform
 import re
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.core import limits
+from talos_stacks.core.environment import Scoped
 from talos_stacks.engine.tools.build import ToolError
 from talos_stacks.project import find_project, is_project, is_simulated
 
@@ -124,27 +125,17 @@ RECEIPT = "talos-stacks.sha256"
 """The file beside an installed program that says which verified archive it came from."""
 
 
-@dataclass
-class _Selection:
-    project: Path | None = None
+_project = Scoped[Path | None](None)
 
 
-_selection = _Selection()
-
-
-@contextmanager
-def use_project(folder: Path | None) -> Iterator[None]:
+def use_project(folder: Path | None) -> AbstractContextManager[None]:
     """Use the record of a project that a command names. With None, it is the one around the working directory."""
-    previous, _selection.project = _selection.project, folder
-    try:
-        yield
-    finally:
-        _selection.project = previous
+    return _project.using(folder)
 
 
 def _record_path() -> Path | None:
     try:
-        folder = _selection.project or find_project()
+        folder = _project.value or find_project()
     except FileNotFoundError:
         return None
     return folder / RECORD if is_project(folder) else None

@@ -1,6 +1,7 @@
 """Reading the declared manifests from v1alpha1 and multi-document machine configs."""
 
-from talos_stacks.clients.talos.machine_config import declared, dropped_objects, name_of, objects_of
+from talos_stacks.clients.talos.machine_config import declared, dropped_objects, name_of
+from tests.documents import objects_of
 
 OLDER = """
 cluster:

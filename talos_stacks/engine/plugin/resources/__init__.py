@@ -4,33 +4,23 @@ from collections.abc import Mapping
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
+from talos_stacks.engine.plugin.resources import cluster, nodes, platform
 from talos_stacks.engine.plugin.resources.base import Resource
-from talos_stacks.engine.plugin.resources.cluster import (
-    BootstrapManifestsResource,
-    KubernetesResource,
-    ManifestSecretsResource,
-    ManifestsResource,
-    RotatedSecretsResource,
-    RotationResource,
-    TalosAccessResource,
-)
-from talos_stacks.engine.plugin.resources.nodes import DepartureResource, MembershipResource, ReleaseResource
-from talos_stacks.engine.plugin.resources.platform import GuardResource, ImageFileResource, PasswordResource
 
 RESOURCES: Mapping[str, Resource] = {
-    tokens.BOOTSTRAP_MANIFESTS: BootstrapManifestsResource(),
-    tokens.DEPARTURE: DepartureResource(),
-    tokens.GUARD: GuardResource(),
-    tokens.IMAGE_FILE: ImageFileResource(),
-    tokens.KUBERNETES: KubernetesResource(),
-    tokens.MANIFESTS: ManifestsResource(),
-    tokens.MEMBERSHIP: MembershipResource(),
-    tokens.PASSWORD: PasswordResource(),
-    tokens.RELEASE: ReleaseResource(),
-    tokens.ROTATED_SECRETS: RotatedSecretsResource(),
-    tokens.ROTATION: RotationResource(),
-    tokens.MANIFEST_SECRETS: ManifestSecretsResource(),
-    tokens.TALOS_ACCESS: TalosAccessResource(),
+    tokens.BOOTSTRAP_MANIFESTS: cluster.BootstrapManifestsResource(),
+    tokens.DEPARTURE: nodes.DepartureResource(),
+    tokens.GUARD: platform.GuardResource(),
+    tokens.IMAGE_FILE: platform.ImageFileResource(),
+    tokens.KUBERNETES: cluster.KubernetesResource(),
+    tokens.MANIFESTS: cluster.ManifestsResource(),
+    tokens.MEMBERSHIP: nodes.MembershipResource(),
+    tokens.PASSWORD: platform.PasswordResource(),
+    tokens.RELEASE: nodes.ReleaseResource(),
+    tokens.ROTATED_SECRETS: cluster.RotatedSecretsResource(),
+    tokens.ROTATION: cluster.RotationResource(),
+    tokens.MANIFEST_SECRETS: cluster.ManifestSecretsResource(),
+    tokens.TALOS_ACCESS: cluster.TalosAccessResource(),
 }
 """The resources by type token. They import the API clients lazily, because a preview needs none."""
 

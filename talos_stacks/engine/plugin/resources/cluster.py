@@ -4,7 +4,6 @@ Deleting Kubernetes, Manifests, ManifestSecrets or BootstrapManifests changes no
 writes only to a new cluster, and detects no drift. RotatedSecrets contacts no node; Rotation rolls its secrets out.
 """
 
-from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
@@ -17,7 +16,6 @@ from talos_stacks.lifecycle.manifests import spec as manifests_spec
 from talos_stacks.lifecycle.manifests.spec import BootstrapManifests, Manifests, Secrets
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation import spec as rotation_spec
-from talos_stacks.lifecycle.rotation.spec import changed
 from talos_stacks.lifecycle.talos_access import spec as talos_access_spec
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
 
@@ -43,18 +41,7 @@ class KubernetesResource(Resource):
         """Read each node's configured images. An unreachable node keeps its stored ones."""
         from talos_stacks.engine.plugin import refresh
 
-        stored = state["outputs"]["nodes"]
-        target = KubernetesTarget.of(state)
-        nodes = await refresh.kubernetes(
-            state["nodes"],
-            target,
-            call.credentials,
-            previous=stored,
-            report=call.report,
-            stack=call.stack,
-            warned=call.warned,
-        )
-        return {"nodes": nodes}
+        return {"nodes": await refresh.kubernetes(state, call)}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
         from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
@@ -102,10 +89,9 @@ class ManifestsResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
         from talos_stacks.engine.plugin import refresh
-        from talos_stacks.engine.plugin.refresh import or_stored
 
         answer = await refresh.manifests(Manifests.of(state), call.credentials)
-        return or_stored(answer, {}, "the state of the manifests", call.report)
+        return refresh.or_stored(answer, {}, "the state of the manifests", call.report)
 
     async def _sync(self, state: Values, inputs: Values, call: Call, *, prunes: bool) -> Values:
         from talos_stacks.lifecycle.manifests.run import sync_manifests
@@ -135,10 +121,9 @@ class ManifestSecretsResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
         from talos_stacks.engine.plugin import refresh
-        from talos_stacks.engine.plugin.refresh import or_stored
 
         answer = await refresh.secrets(Secrets.of(state), call.credentials)
-        return or_stored(answer, {}, "the state of the Secrets", call.report)
+        return refresh.or_stored(answer, {}, "the state of the Secrets", call.report)
 
 
 class BootstrapManifestsResource(Resource):
@@ -183,11 +168,11 @@ class TalosAccessResource(Resource):
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
-        from talos_stacks.engine.plugin.refresh import or_stored
+        from talos_stacks.engine.plugin import refresh
         from talos_stacks.lifecycle.talos_access.run import find_drift
 
         answer = await find_drift(TalosAccess.of(state), call.credentials)
-        drift = or_stored(answer, None, "talosAccess", call.report)
+        drift = refresh.or_stored(answer, None, "talosAccess", call.report)
         return {} if drift is None else {"drift": drift or None}
 
     async def delete(self, state: Values, call: Call) -> None:
@@ -224,33 +209,24 @@ class RotationResource(Resource):
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report the rotations that the nodes have not completed."""
-        return difference(changed(state, inputs))
+        return difference(rotation_spec.changed(state, inputs))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Run the remaining steps of the rotation."""
         from talos_stacks.lifecycle.rotation.ca import rotate
         from talos_stacks.lifecycle.rotation.steps import CaHistory
 
-        control_planes, workers = (list(_machines(inputs[kind])) for kind in ("controlPlanes", "workers"))
+        control_planes, workers = inputs["controlPlanes"], inputs["workers"]
         if control_planes:
-            leaving = {node["node"] for node in (*inputs["controlPlanes"], *inputs["workers"]) if node["leaves"]}
-            tokens = inputs.get("tokens") or ()  # absent in states from before token rotation existed
-            timeout = float(inputs["timeout"])
-            roster = call.roster.for_updates()
-            history = CaHistory.of(inputs)
             await rotate(
-                history,
-                tokens,
-                control_planes,
-                workers,
-                timeout,
+                CaHistory.of(inputs),
+                inputs.get("tokens") or (),  # absent in states from before token rotation existed
+                [NodeRef(node["node"], node["address"]) for node in control_planes],
+                [NodeRef(node["node"], node["address"]) for node in workers],
+                float(inputs["timeout"]),
                 call.report,
-                leaving=leaving,
-                roster=roster,
+                leaving={node["node"] for node in (*control_planes, *workers) if node["leaves"]},
+                roster=call.roster.for_updates(),
                 check=call.health_checks.workloads,
             )
         return {}
-
-
-def _machines(listed: Iterable[Values]) -> Iterator[NodeRef]:
-    return (NodeRef(node["node"], node["address"]) for node in listed)

@@ -80,12 +80,13 @@ class MembershipResource(Resource):
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the node was reset, was reverted to kubeadm, or was removed from etcd."""
         from talos_stacks.engine.plugin import refresh
-        from talos_stacks.engine.plugin.refresh import or_stored
 
         membership = Membership.of(state)
         answer = await refresh.membership(membership, call.credentials, stack=call.stack)
         is_held = bool(state.get(HOLD))
-        result = or_stored(answer, None, membership.machine.name, call.report, is_held=is_held, warned=call.warned)
+        result = refresh.or_stored(
+            answer, None, membership.machine.name, call.report, is_held=is_held, warned=call.warned
+        )
         return {} if result is None else {"stage": None, "etcd": None, **result}
 
     async def delete(self, state: Values, call: Call) -> None:
@@ -164,11 +165,12 @@ class ReleaseResource(Resource):
         A cordon is shown as an output but causes no diff, because it is the operator's decision.
         """
         from talos_stacks.engine.plugin import refresh
-        from talos_stacks.engine.plugin.refresh import or_stored
 
         machine = read_machine(state)
         answer = await refresh.release(machine, call.credentials, stack=call.stack)
-        live = or_stored(answer, {}, machine.name, call.report, is_held=bool(state.get(HOLD)), warned=call.warned)
+        live = refresh.or_stored(
+            answer, {}, machine.name, call.report, is_held=bool(state.get(HOLD)), warned=call.warned
+        )
         if not live:
             return live
         if self._nodes is None:
@@ -214,10 +216,10 @@ class DepartureResource(Resource):
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the machine was started again."""
-        from talos_stacks.engine.plugin.refresh import or_stored
+        from talos_stacks.engine.plugin import refresh
         from talos_stacks.lifecycle.kubeadm_removal.run import is_back
 
         removal = KubeadmRemoval.of(state)
         answer = await is_back(removal, call.credentials)
-        back = or_stored(answer, None, f"the kubeadm node {removal.machine.name}", call.report)
+        back = refresh.or_stored(answer, None, f"the kubeadm node {removal.machine.name}", call.report)
         return {} if back is None else {BACK: back or None}
