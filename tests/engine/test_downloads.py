@@ -18,7 +18,7 @@ from talos_stacks.cli.main import main
 from talos_stacks.engine import tools
 from talos_stacks.engine.tools import PULUMI, ToolError, cache_folder, ensure_tool, find_tool, sources
 from talos_stacks.engine.tools.shims import find_language_host
-from talos_stacks.engine.tools.sources import RECEIPT, download_host
+from talos_stacks.engine.tools.sources import GITHUB, RECEIPT, download_host
 from talos_stacks.machinery.pki import SERVER_AUTH
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, TOOLS, VERSITYGW
@@ -234,6 +234,7 @@ def test_refused_connection_without_go_says_how_to_install(pulumi, record, tmp_p
         closed.bind(("127.0.0.1", 0))
         port = closed.getsockname()[1]
     monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", f"http://me:hunter2@127.0.0.1:{port}")
+    monkeypatch.setattr(sources, "GITHUB", GITHUB)
     lines = []
     with pytest.raises(ToolError, match=r"refused.*install Go .* from https://github.com/pulumi/pulumi/") as caught:
         ensure_tool(pulumi, lines.append)
@@ -243,7 +244,8 @@ def test_refused_connection_without_go_says_how_to_install(pulumi, record, tmp_p
 def test_failed_download_is_an_error_if_the_fallback_is_off(mirror, pulumi, monkeypatch):
     monkeypatch.setenv("TALOS_STACKS_GO_FALLBACK", "off")
     mirror.files.clear()
-    with pytest.raises(ToolError, match=r"HTTP 404 .*TALOS_STACKS_GO_FALLBACK is off; install pulumi from https://"):
+    page = f"{mirror.url}/pulumi/pulumi/releases/tag/"
+    with pytest.raises(ToolError, match=f"HTTP 404 .*TALOS_STACKS_GO_FALLBACK is off; install pulumi from {page}"):
         ensure_tool(pulumi)
     assert cached_files() == []
 
@@ -408,7 +410,7 @@ def test_damaged_release_is_replaced(pulumi):
 
 @pytest.mark.parametrize(("value", "host"), [("", "https://github.com"), (" OFF ", None)])
 def test_downloads_come_from_github_unless_they_are_off(monkeypatch, value, host):
-    monkeypatch.setattr(sources, "GITHUB", sources.GITHUB)
+    monkeypatch.setattr(sources, "GITHUB", GITHUB)
     monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", value)
     assert download_host() == host
 
