@@ -52,7 +52,8 @@ def test_help_and_typing_errors_import_no_command(arguments):
 
 
 def test_loading_every_command_does_not_import_the_simulator() -> None:
-    code = "; ".join([*map(COMMAND.format, SUMMARIES), "import sys; print(*sys.modules)"])
+    etcd = "group = import_command('etcd'); [group.get_command(None, name) for name in group.list_commands(None)]"
+    code = "; ".join([*map(COMMAND.format, SUMMARIES), etcd, "import sys; print(*sys.modules)"])
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     assert "talos_stacks.cli.commands.rehearse" in modules and "talos_stacks.simulator" not in modules
 
@@ -67,3 +68,10 @@ def test_up_does_not_import_the_checks_of_earlier_stacks():
     code = f"{COMMAND.format('up')}; import sys; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     assert "talos_stacks.cli.commands.up.order_gate" in modules and "talos_stacks.engine.status" not in modules
+
+
+def test_etcd_snapshot_does_not_import_the_code_that_changes_nodes():
+    code = f"{COMMAND.format('etcd')}.get_command(None, 'snapshot'); import sys; print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True).split()
+    assert "talos_stacks.cli.commands.etcd.snapshot" in modules
+    assert {"httpx", "talos_stacks.clients.kubernetes", "talos_stacks.engine.cluster.outages"}.isdisjoint(modules)

@@ -10,13 +10,8 @@ from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import ClusterContext, find_node, run_async
-from talos_stacks.engine.cluster.outages import (
-    CommandLock,
-    back_up_before,
-    find_open_work,
-    loss_lines,
-    warn_about_erased_disks,
-)
+from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
+from talos_stacks.engine.cluster.snapshots import back_up_before
 from talos_stacks.engine.cluster.unfinished import forget_workloads, revert_removals
 from talos_stacks.engine.updates import reaching_reset_nodes
 from talos_stacks.findings import join_names

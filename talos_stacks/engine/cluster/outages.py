@@ -1,4 +1,4 @@
-"""What the commands that take nodes down share: the lock, a snapshot, and the list of what will be lost."""
+"""What the commands that take nodes down share: the lock, and the list of what will be lost."""
 
 import hashlib
 import tempfile
@@ -13,7 +13,6 @@ from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.engine import locks
 from talos_stacks.engine.cluster.context import ClusterContext, load_topology, run_async
 from talos_stacks.engine.cluster.node_ports import reaching_nodes
-from talos_stacks.engine.cluster.running_configs import fetch_configs
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_file import StackFile
@@ -25,12 +24,8 @@ from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_l
 from talos_stacks.lifecycle.node.routes import routes_during_moves
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
-from talos_stacks.lifecycle.snapshots.precaution import Precaution
-from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
-from talos_stacks.machinery import parse_configuration
 from talos_stacks.state.update_records import NONE_CHANGED
 from talos_stacks.topology import KubeadmNode, Node
-from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 
 class CommandLock:
@@ -158,32 +153,3 @@ def stack_loss_lines(
             return loss_lines(context, drained, erased, old_addresses)
     except CliError as error:
         return [f"{WARNING_PREFIX}it is unknown which pods and local volumes will be lost: {error}"]
-
-
-def own_keys(context: ClusterContext) -> OwnKeys:
-    """Read the keys from the state. Without one, only the role os:admin can read the etcd CA from a node."""
-    if context.state:
-        return OwnKeys(context.state.bundle.etcd, context.state.config.get(SNAPSHOT_IDENTITY_KEY, ""))
-    for answer in fetch_configs(context.topology.controlplanes, context.credentials):
-        if answer.text:
-            ca = parse_configuration(answer.text).key_pair("cluster", "etcd", "ca")
-            return OwnKeys(ca if ca.key else None)
-    return OwnKeys()
-
-
-def snapshot_target(context: ClusterContext) -> SnapshotTarget:
-    """Return where a snapshot goes. Raises CliError if there is no key to encrypt it to."""
-    target = SnapshotTarget.of(context.topology, context.stack.folder, own_keys(context))
-    if not target.recipients:
-        raise CliError(
-            "backup.recipients: is missing, and the stack's own key needs the Pulumi state or the role os:admin; add"
-            f" the recipient that `talos-stacks etcd key --stack {context.stack.name}` prints"
-        )
-    return target
-
-
-def back_up_before(step: str, context: ClusterContext) -> None:
-    """Take the etcd snapshot that precedes a step, unless the stack opts out. Raises CliError."""
-    if context.topology.backup is not False:
-        target = snapshot_target(context)
-        run_async(Precaution(step, target, context.members, [context.credentials], context.wait_options).take)

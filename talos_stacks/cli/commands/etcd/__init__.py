@@ -1,6 +1,9 @@
 """`talos-stacks etcd`: inspect, back up, defragment and restore etcd."""
 
-from talos_stacks.cli.commands.etcd import decrypt, defragment, disarm, key, rejoin, restore, snapshot, status
+from importlib import import_module
+
+import click
+
 from talos_stacks.cli.usage import EXIT_CODES, Group
 
 _ABOUT = """Inspect, back up, defragment and restore a stack's etcd cluster, which stores all Kubernetes objects.
@@ -14,11 +17,17 @@ _EPILOG = f"""examples:
 
 {EXIT_CODES}
   2  `etcd status` found a problem"""
+_COMMANDS = ("snapshot", "status", "defragment", "disarm", "rejoin", "restore", "decrypt", "key")
 
 
-group = Group(
-    "etcd",
-    commands=[snapshot.run, status.run, defragment.run, disarm.run, rejoin.run, restore.run, decrypt.run, key.run],
-    help=_ABOUT,
-    epilog=_EPILOG,
-)
+class _EtcdGroup(Group):
+    """Imports only the subcommand that is asked for, because a snapshot needs none of the code that changes nodes."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return list(_COMMANDS)
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        return import_module(f"{__name__}.{cmd_name}").run if cmd_name in _COMMANDS else None
+
+
+group = _EtcdGroup("etcd", help=_ABOUT, epilog=_EPILOG)

@@ -8,13 +8,8 @@ from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import find_node, run_async
-from talos_stacks.engine.cluster.outages import (
-    CommandLock,
-    back_up_before,
-    find_open_work,
-    loss_lines,
-    warn_about_erased_disks,
-)
+from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
+from talos_stacks.engine.cluster.snapshots import back_up_before
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.node.losses import read_kept_mounts

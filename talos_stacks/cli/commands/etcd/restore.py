@@ -16,8 +16,9 @@ from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.outages import CommandLock, own_keys, warn_about_erased_disks
+from talos_stacks.engine.cluster.outages import CommandLock, warn_about_erased_disks
 from talos_stacks.engine.cluster.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
+from talos_stacks.engine.cluster.snapshots import own_keys
 from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState

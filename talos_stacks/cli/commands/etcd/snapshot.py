@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.core.console.terminal import print_json, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import find_node, run_async
-from talos_stacks.engine.cluster.outages import snapshot_target
+from talos_stacks.engine.cluster.snapshots import snapshot_target
 from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.lifecycle.snapshots.storage import (
