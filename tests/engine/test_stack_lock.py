@@ -10,8 +10,8 @@ from obstore.store import LocalStore
 
 from talos_stacks.cli.commands.up.preparation import prepare
 from talos_stacks.core.errors import CliError, PulumiError
+from talos_stacks.engine import backend, state_store
 from talos_stacks.engine import command as wrapper
-from talos_stacks.engine import state_store
 from talos_stacks.engine import updates as commands
 from talos_stacks.engine.cluster.outages import CommandLock
 from talos_stacks.engine.lock_holders import current_holders
@@ -99,7 +99,7 @@ def test_wrapper_starts_no_pulumi_in_a_locked_stack(fake_backend, command, monke
 
 
 def test_locked_stack_is_neither_migrated_nor_destroyed(fake_backend, holder, monkeypatch):
-    monkeypatch.setattr(commands, "pulumi_executable", lambda: fake_backend.stack.executable)
+    monkeypatch.setattr(backend, "pulumi_executable", lambda: fake_backend.stack.executable)
     monkeypatch.setattr(commands, "prepare_launch", lambda *_: Mock(spec=[]))
     fake_backend.lock(**holder)
     with pytest.raises(PulumiError, match="pid"):

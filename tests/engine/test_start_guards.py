@@ -8,7 +8,7 @@ import pytest
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError, PulumiError
-from talos_stacks.engine import command, stack, updates
+from talos_stacks.engine import backend, command, stack, updates
 from talos_stacks.engine.flags import is_preview
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_file import StackFile
@@ -20,7 +20,7 @@ STACK = PulumiStack(Path("pulumi"), "mine")
 def started(monkeypatch):
     result = Mock()
     monkeypatch.setattr(stack, "run_pulumi", result)
-    monkeypatch.setattr(updates, "pulumi_executable", lambda: STACK.executable)
+    monkeypatch.setattr(backend, "pulumi_executable", lambda: STACK.executable)
     return result
 
 
