@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 
 from talos_stacks.core.errors import PulumiError
-from talos_stacks.engine import command
+from talos_stacks.engine import backend, command
 from talos_stacks.engine import updates as interactive
 from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.engine.stack import run_pulumi
@@ -110,7 +110,7 @@ def test_every_way_to_run_pulumi_installs_the_plugins_and_stops_its_downloads(wa
     if way == "captured":
         run_pulumi(fake, "import")
     elif way == "interactive":
-        monkeypatch.setattr(interactive, "pulumi_executable", lambda: fake)
+        monkeypatch.setattr(backend, "pulumi_executable", lambda: fake)
         monkeypatch.setattr(interactive, "require_unlocked", lambda _: None)
         interactive.run(SimpleNamespace(name="prod", folder=tmp_path), "import")
     else:

@@ -10,6 +10,7 @@ from typing import Any, Protocol, Self, TypeVar
 from talos_stacks.clients.talos import address_map, kubernetes
 from talos_stacks.clients.talos.client import Client
 from talos_stacks.clients.talos.credentials import Credentials
+from talos_stacks.clients.talos.errors import TalosError
 from talos_stacks.clients.talos.stacked_etcd import StackedEtcd
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 
@@ -41,6 +42,16 @@ def is_retiring(machine: Addressable) -> bool:
 def is_leaving(machine: Addressable) -> bool:
     """Return whether a machine is being removed: it is a kubeadm control plane, or has ``retire`` set."""
     return not has_talos(machine) or is_retiring(machine)
+
+
+async def answers_anonymously(address: str, *, attempts: int = 1) -> bool:
+    """Return whether a machine accepts a call without credentials, which it only does in maintenance mode."""
+    try:
+        async with Client(address, None, attempts=attempts) as client:
+            await client.version()
+    except TalosError:
+        return False
+    return True
 
 
 @dataclass(frozen=True)

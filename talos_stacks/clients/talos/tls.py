@@ -100,10 +100,7 @@ def _as_file(content: bytes) -> Iterator[str]:
             file.flush()
             yield f"/proc/self/fd/{descriptor}"
         return
-    descriptor, name = tempfile.mkstemp()  # readable only by this user
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(content)
-        yield name
-    finally:
-        Path(name).unlink()
+    with tempfile.NamedTemporaryFile() as temporary:  # readable only by this user
+        temporary.write(content)
+        temporary.flush()
+        yield temporary.name

@@ -30,7 +30,7 @@ DATA = "\ufdd1"
 """Marks the rest of a line as data, until it is wrapped. Unicode reserves this code point for internal use."""
 
 _OWN = "|".join(STACK_COMMANDS)
-_PULUMI = "apply|config|destroy|plan|preview|recover|refresh|stack (?!init|ls|rm|select)[a-z]+|state|up"
+_PULUMI = "config|destroy|preview|refresh|stack (?!init|ls|rm|select)[a-z]+|state|up"
 _WITHOUT_STACK = re.compile(
     rf"`(?P<command>(?:\w+=[^\s`]* )*talos-stacks (?:{_OWN}|rehearse|pulumi (?:{_PULUMI}))(?![\w-])"
     r"(?:(?! --stack| --all\b| [<>|] )[^`\n])*)(?=`| [<>|] )"

@@ -250,14 +250,6 @@ def load_topology(stack: StackFile) -> Topology:
     return topology
 
 
-def find_node(topology: Topology, name: str) -> Node:
-    """Return a node by name, including one that is retiring. Raises CliError."""
-    nodes = {node.name: node for node in (*topology.nodes, *topology.retiring)}
-    if name not in nodes:
-        raise CliError(f"there is no node {name} in {topology.name}; available nodes: {', '.join(nodes)}")
-    return nodes[name]
-
-
 def run_async(operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
     """Run a coroutine, and convert errors from the nodes or the snapshot storage to CliError."""
     try:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.clients.talos.errors import Code, CredentialsError, ProxiedError
+from talos_stacks.clients.talos.pool import answers_anonymously
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.clients import certificate_expiry
@@ -62,24 +63,13 @@ async def _fetch_all(nodes: Sequence[Node], credentials: Credentials) -> tuple[R
                 return RunningConfig(node, active, persistent=stored.get("persistent", ""))
             except TalosError as error:
                 is_unverified = error.code is Code.UNAUTHENTICATED and not isinstance(error, ProxiedError)
-                if is_unverified and await _is_in_maintenance(node):
-                    return RunningConfig(
-                        node, error="in maintenance mode, without a machine config", in_maintenance=True
-                    )
+                if is_unverified and await answers_anonymously(str(node.address), attempts=2):
+                    message = "in maintenance mode, without a machine config"
+                    return RunningConfig(node, error=message, in_maintenance=True)
                 message = "no machine config yet" if error.code is Code.NOT_FOUND else str(error)
                 return RunningConfig(node, error=message.removeprefix(f"{node.name}: "))
 
     return tuple(await asyncio.gather(*(fetch(node) for node in nodes)))
-
-
-async def _is_in_maintenance(node: Node) -> bool:
-    """Return whether a node answers without credentials, which it only does in maintenance mode."""
-    try:
-        async with Client(str(node.address), None, name=node.name, attempts=2) as client:
-            await client.version()
-    except TalosError:
-        return False
-    return True
 
 
 def read_talosconfig(path: Path) -> Credentials:

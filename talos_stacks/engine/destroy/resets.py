@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
-from talos_stacks.clients.talos import Client, TalosError
+from talos_stacks.clients.talos.pool import answers_anonymously
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, RESET_CONTROL_PLANE
@@ -157,12 +157,7 @@ async def _find_in_maintenance(nodes: Sequence[NodeRef]) -> str:
     """Return the name of a node whose machine accepts calls without credentials, or ""."""
     ports = await probe_routes(nodes, None, list)
     for node in nodes:
-        if ports[node.name] is PortState.OPEN:
-            try:
-                async with Client(node.address, None) as client:
-                    await client.version()
-            except TalosError:
-                continue
+        if ports[node.name] is PortState.OPEN and await answers_anonymously(node.address):
             return node.name
     return ""
 
