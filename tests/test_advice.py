@@ -43,7 +43,7 @@ def test_templates_and_stack_files_advise_only_talos_stacks(pattern: str) -> Non
     lines = [line for path in ROOT.glob(pattern) for line in path.read_text(encoding="utf-8").splitlines()]
     if pattern == "Pulumi.*.yaml":  # These belong to a clone, where `pulumi install` does not install our command.
         lines = [line.replace("pulumi config set --secret", "") for line in lines]
-    if pattern.endswith("project/*.md"):  # It takes the place of `pulumi install`.
+    if pattern.endswith("template/*.md"):  # It takes the place of `pulumi install`.
         lines = [line.replace("run `make setup` first", "") for line in lines]
     assert lines and list(filter(ADVICE.search, lines)) == []
 
