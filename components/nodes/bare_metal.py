@@ -19,7 +19,7 @@ from .base import (
 )
 
 
-class Platform(pulumi.ComponentResource):
+class _Platform(pulumi.ComponentResource):
     """Has no child resources. The user boots the machines, for example from USB or over PXE."""
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
@@ -31,7 +31,7 @@ class Platform(pulumi.ComponentResource):
 class BareMetal(PlatformModule):
     """The bare-metal platform."""
 
-    Platform = Platform
+    Platform = _Platform
     messages = PlatformMessages(after_removal="; you can then reuse the machine or power it off")
     creates_machines = uses_cluster_name = False
     moves_addresses = True

@@ -1,7 +1,6 @@
 """What the stack file changes in the deployed VMs, and the rules for those changes."""
 
 from collections.abc import Iterator, Sequence
-from functools import partial
 from typing import get_args
 
 import pulumi
@@ -24,7 +23,9 @@ def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Fin
     """Yield an error for each change that the VMs cannot take, and for a pool that cannot be created."""
     index = StateIndex(state)
     kept = kept_vms(topology, deployed_vms(state))
-    for check in (partial(_check_import, index), _check_ephemeral, devices.check_changes, _check_controller):
+    for node, vm in kept:
+        yield from _check_import(topology, node, vm, index)
+    for check in (_check_ephemeral, devices.check_changes, _check_controller):
         for node, vm in kept:
             yield from check(topology, node, vm)
     pool = settings_of(topology).pool_of(topology.name)
@@ -32,7 +33,7 @@ def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Fin
         yield from check_pool_name(topology)
 
 
-def _check_import(state: StateIndex, topology: Topology, node: ProxmoxNode, vm: DeployedVm) -> Iterator[Finding]:
+def _check_import(topology: Topology, node: ProxmoxNode, vm: DeployedVm, state: StateIndex) -> Iterator[Finding]:
     """Reject detaching a disk after half an import. The state has all disks, and only its update tags the stack's."""
     if node.adopt or node.hold or not vm.is_imported or has_disk_tags(vm.outputs):
         return
