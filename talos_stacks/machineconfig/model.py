@@ -100,6 +100,13 @@ class PatchDocument:
         """Whether the document patches the v1alpha1 ``machine`` and ``cluster`` sections."""
         return self.is_mapping and not self.kind
 
+    @cached_property
+    def only_deletes(self) -> bool:
+        """Whether the document has deletions and sets nothing."""
+        header = [("apiVersion",), ("kind",), ("name",)] if self.kind else []
+        values = [entry for entry in self.entries if not (entry.pairs or entry.items or entry.path in header)]
+        return deletes_document(self) or (bool(values) and all(entry.path[-1:] == (PATCH,) for entry in values))
+
     @property
     def qualified_name(self) -> str:
         """The document's title in the config, such as ``UserVolumeConfig/data``."""
@@ -135,10 +142,3 @@ def deletes_document(document: PatchDocument) -> bool:
     """Return whether a patch document deletes the whole document of its kind and name."""
     directive = document.root.get(PATCH) if document.kind else None
     return directive is not None and directive.text == DELETE
-
-
-def only_deletes(document: PatchDocument) -> bool:
-    """Return whether a patch document has deletions and sets nothing."""
-    header = [("apiVersion",), ("kind",), ("name",)] if document.kind else []
-    values = [entry for entry in document.entries if not (entry.pairs or entry.items or entry.path in header)]
-    return deletes_document(document) or (bool(values) and all(entry.path[-1:] == (PATCH,) for entry in values))

@@ -52,7 +52,7 @@ class Document:
     @property
     def title(self) -> str:
         """The kind and name as shown in messages."""
-        return f"{self.kind}/{self.name}" if self.name else self.kind
+        return f"{self.kind}/{name}" if (name := self.name) else self.kind
 
     def copy(self) -> "Document":
         """Return a deep copy."""

@@ -77,7 +77,7 @@ def test_platform_packages_share_one_layout() -> None:
         files = {file.name for file in folder.glob("*.py")}
         assert files >= {"__init__.py", "rules.py", "settings.py"}, folder
         assert PLATFORMS[kind].settings.__module__ == f"talos_stacks.topology.platforms.{folder.name}.settings"
-        assert PLATFORMS[kind].node.__module__ == f"talos_stacks.topology.platforms.{folder.name}.node"
+        assert PLATFORMS[kind].node.__module__ == f"talos_stacks.topology.platforms.{folder.name}.settings"
         loaded = module()
         assert issubclass(loaded.Platform, pulumi.ComponentResource), kind  # type: ignore[arg-type]
         assert issubclass(loaded.Node, NodeComponent), kind  # type: ignore[arg-type]

@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.contracts.parts import kept_kinds, part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, is_imported_patch
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY, LINK_KINDS
-from talos_stacks.machineconfig.model import PATCH, Entry, deletes_document, only_deletes
+from talos_stacks.machineconfig.model import PATCH, Entry, deletes_document
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS, conflicting_fields
@@ -295,7 +295,7 @@ def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
     levels: dict[tuple[str, bool, str, str], PatchPart] = {}
     for part in node_patches.parts:
         document = part.document
-        if not document.is_mapping or only_deletes(document):
+        if not document.is_mapping or document.only_deletes:
             continue
         file_key = (part.patch.source, document.kind, document.name)
         is_imported = is_imported_patch(node_patches.topology, part.patch.source)

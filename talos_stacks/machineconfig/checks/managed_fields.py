@@ -94,8 +94,9 @@ def _field_text(part: PatchPart, entry: Entry) -> str:
 
 def _field_findings(final: FinalConfig, key: str, form: Form, exact: Exact) -> Iterator[Finding]:
     path, expected = form.path, _text(form.value)
-    matches = final.all_at(*map(str, path), kinds=(form.document,))
-    value = next((_text(found) for _, _, found in matches), "")
+    config = final.configuration
+    roots = [config.fields] if form.document == MAIN else [one.values for one in config.of_kind(form.document)]
+    value = next((_text(found) for root in roots for _, found in all_at(root, *map(str, path))), "")
     former = _text(final.find(*_FORMER_FIELDS[path])) if path in _FORMER_FIELDS else ""
     effective = value or (former if former == expected else "") or _text(exact.default)
     if effective == expected or (exact.when and not exact.when(final.configuration)):

@@ -27,6 +27,9 @@ from talos_stacks.topology import tpm_error
 IN_PLAINTEXT, MARKER = "secret-in-clear", "secret-marker"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
 """Decrypts data from before secretbox was used. No secrets.yaml has both keys, so a patch may set it as a secret."""
+_INNER_FIELDS = {
+    path: [mapping.field for mapping in FIELD_MAPPINGS if mapping.field[:-1] == path] for path in MACHINE_SECRET_PATHS
+}
 _VOLUME_KINDS = ("VolumeConfig", "UserVolumeConfig", "RawVolumeConfig", "SwapVolumeConfig")
 _V1ALPHA1_VOLUMES = ("machine", "systemDiskEncryption", "*")
 _TPM_KEYS = ("keys", "*", "tpm")
@@ -101,9 +104,8 @@ def _plaintext_secrets(text: str) -> tuple[tuple[Entry, ...], ...]:
 
 def _document_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:
     """Yield the values of documents that replace only a key inside a secret's field."""
-    for mapping in FIELD_MAPPINGS:
-        if mapping.field[:-1] == path:
-            yield from ((part, entry) for part, entry in node_patches.fields(*mapping.field) if part.document.kind)
+    for field in _INNER_FIELDS[path]:
+        yield from ((part, entry) for part, entry in node_patches.fields(*field) if part.document.kind)
 
 
 def _json_patch_entries(node_patches: NodePatches, path: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:
