@@ -80,5 +80,6 @@ def test_platform_packages_share_one_layout() -> None:
         assert PLATFORMS[kind].node.__module__ == f"talos_stacks.topology.platforms.{folder.name}.settings"
         loaded = module()
         assert issubclass(loaded.Platform, pulumi.ComponentResource), kind  # type: ignore[arg-type]
-        assert issubclass(loaded.Node, NodeComponent), kind  # type: ignore[arg-type]
+        if loaded.creates_machines:
+            assert issubclass(loaded.Node, NodeComponent), kind  # type: ignore[arg-type]
         assert callable(loaded.environment), kind
