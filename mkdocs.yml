@@ -5,9 +5,6 @@ use_directory_urls: false # so that links also work without a web server
 exclude_docs: |
   /examples/
   /talos-stacks.1
-not_in_nav: | # docs/maintainers/index.md lists these pages
-  /explanation/decisions/
-  /maintainers/
 validation:
   omitted_files: warn
   absolute_links: warn
@@ -35,111 +32,82 @@ nav:
       - tutorial/first-cluster.md
       - how-to/install.md
       - how-to/deploy.md
+      - how-to/rehearse.md
   - Build:
       - how-to/bare-metal.md
       - how-to/redfish.md
       - how-to/proxmox.md
       - how-to/openstack.md
       - how-to/scaleway.md
+      - how-to/gpu.md
       - how-to/homelab.md
   - Configure:
       - how-to/patches.md
       - how-to/patch-recipes.md
       - how-to/manifests.md
       - how-to/networking.md
-      - how-to/network-changes.md
       - how-to/remote-access.md
       - how-to/secrets.md
       - how-to/credentials.md
-      - how-to/single-sign-on.md
   - Operate:
-      - how-to/rehearse.md
       - how-to/nodes.md
-      - how-to/change-address.md
       - how-to/upgrade.md
       - how-to/raise-contract.md
+      - how-to/rollouts.md
       - how-to/health-checks.md
-      - how-to/rollout-order.md
       - how-to/etcd.md
       - how-to/state.md
+      - how-to/update.md
+  - Grow:
       - how-to/second-environment.md
       - how-to/many-clusters.md
       - how-to/ci.md
-      - how-to/update.md
       - how-to/library.md
       - how-to/own-machines.md
-  - Emergencies:
+  - Recover:
       - how-to/troubleshooting.md
       - how-to/failed-update.md
       - how-to/dead-node.md
-      - how-to/dead-host.md
-      - how-to/restore-etcd.md
-      - how-to/lost-state.md
   - Migrate:
       - how-to/migrate-from-kubeadm.md
       - how-to/import-talos-cluster.md
       - how-to/existing-pki.md
   - Concepts:
       - explanation/architecture.md
-      - explanation/rollouts.md
       - explanation/security.md
-      - explanation/kubeadm-migration.md
       - explanation/comparison.md
-  - Reference:
-      - Stack file:
-          - reference/stack-file.md
-          - reference/stack-file-bare-metal.md
-          - reference/stack-file-proxmox.md
-          - reference/stack-file-openstack.md
-          - reference/stack-file-scaleway.md
-          - reference/stack-file-foundation.md
-          - reference/extends.md
-          - reference/templates.md
-          - reference/example-stacks.md
-          - reference/limits.md
-      - Commands:
-          - reference/cli.md
-          - reference/cli-deploy.md
-          - reference/cli-inspect.md
-          - reference/cli-operate.md
-          - reference/cli-migrate.md
-          - reference/cli-project.md
-          - reference/cli-pipeline.md
-          - reference/up.md
-      - Platforms:
-          - reference/bare-metal.md
-          - reference/redfish.md
-          - reference/proxmox.md
-          - reference/openstack.md
-          - reference/gateway-ports.md
-          - reference/scaleway.md
-      - Checks and errors:
-          - reference/errors.md
-          - reference/checks.md
-          - reference/changes.md
-      - Details by topic:
-          - reference/installation.md
-          - reference/nodes.md
-          - reference/upgrades.md
-          - reference/talos-changes.md
-          - reference/contracts.md
-          - reference/rollouts.md
-          - reference/health-checks.md
-          - reference/many-clusters.md
-          - reference/pipelines.md
-          - reference/project-updates.md
-          - reference/library.md
-          - reference/recovery.md
-          - reference/lab.md
-          - reference/import.md
-          - reference/kubeadm-migration.md
-          - reference/manifests.md
-          - reference/networking.md
-          - reference/secrets.md
-          - reference/python-api.md
-      - Releases:
-          - reference/changelog.md
-          - reference/upgrade-notes.md
-          - reference/versions.md
-          - reference/performance.md
       - reference/glossary.md
+  - Stack file:
+      - reference/stack-file.md
+      - reference/stack-file-bare-metal.md
+      - reference/stack-file-proxmox.md
+      - reference/stack-file-openstack.md
+      - reference/stack-file-scaleway.md
+      - reference/stack-file-foundation.md
+      - reference/example-stacks.md
+      - reference/limits.md
+  - Commands:
+      - reference/cli.md
+      - reference/cli-deploy.md
+      - reference/cli-inspect.md
+      - reference/cli-operate.md
+      - reference/cli-migrate.md
+      - reference/cli-project.md
+      - reference/cli-pipeline.md
+  - Reference:
+      - reference/checks.md
+      - reference/changes.md
+      - reference/talos-changes.md
+      - reference/python-api.md
+  - Releases:
+      - reference/changelog.md
+      - reference/versions.md
+      - reference/tested.md
+      - reference/performance.md
+  - Maintainers:
+      - maintainers/code.md
+      - maintainers/recipes.md
+      - maintainers/testing.md
+      - maintainers/records.md
+      - maintainers/decisions.md
+      - maintainers/release.md

@@ -1,4 +1,4 @@
-"""The current release's changelog as a page of the manual."""
+"""The changelog as a page of the manual, so that an installed release has its upgrade steps."""
 
 from collections.abc import Iterator
 
@@ -6,8 +6,6 @@ from tools import ROOT
 
 
 def blocks() -> Iterator[str]:
-    """Yield the first section of CHANGELOG.md, with links that are relative to the page."""
-    title, current, *_ = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").split("\n\n## ")
-    yield title
-    yield "For earlier releases, see the [upgrade notes](upgrade-notes.md), and `CHANGELOG.md` in the repository."
-    yield f"## {current}".replace("](docs/reference/", "](").replace("](docs/", "](../")
+    """Yield the title and the text of CHANGELOG.md, with links that are relative to the page."""
+    text = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").strip()
+    yield from text.replace("](docs/reference/", "](").replace("](docs/", "](../").split("\n\n", 1)
