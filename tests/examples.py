@@ -34,7 +34,7 @@ def lab_cluster(versions: Mapping[str, str] = DEFAULT) -> Any:
 
 def staging_with_charts() -> Any:
     """Return the content of Pulumi.staging.yaml with the manual's example of Cilium and the CSI driver."""
-    page = (ROOT / "docs/reference/manifests.md").read_text()
+    page = (ROOT / "docs/how-to/manifests.md").read_text()
     example = yaml.safe_load(page.rpartition("```yaml\n")[2].partition("```")[0])
     content = yaml.safe_load((ROOT / "Pulumi.staging.yaml").read_text())
     for section, keys in example.items():

@@ -28,6 +28,8 @@ ALLOWED = {
     "docs/how-to/install.md": {"make setup"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/existing-pki.md": {"pulumi config"},
+    "docs/how-to/deploy.md": {"pulumi cancel", "pulumi destroy", "pulumi install", "pulumi state", "pulumi up"},
+    "docs/how-to/patches.md": {".venv/bin/python"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
     "talos_stacks/project/template/README.md": {"make setup"},
     "tools/bench/README.md": {"make bench", "pulumi preview", "pulumi up"},

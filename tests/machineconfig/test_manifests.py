@@ -186,7 +186,7 @@ def test_rendered_chart_must_match_the_stack_file(tmp_path: Path) -> None:
 
 
 def test_manual_examples_are_valid_and_matched_by_renovate() -> None:
-    manual = "".join((PATCHES.parent / f"docs/{part}/manifests.md").read_text() for part in ("how-to", "reference"))
+    manual = (PATCHES.parent / "docs/how-to/manifests.md").read_text()
     examples = [yaml.safe_load(item.partition("```")[0]) for item in manual.split("```yaml\n")[1:]]
     assert len(examples) == 4
     for item in examples:
