@@ -52,6 +52,9 @@ def check(block: Block, tmp_path: Path, capsys: pytest.CaptureFixture[str]):
         (tmp_path / f"Pulumi.{stack}.yaml").write_text(text)
         if "talos-gpu-01" in text:  # Its extensions wait for these kernel modules.
             shutil.copytree(ROOT / "patches/node/talos-gpu-01", tmp_path / "patches/node/talos-gpu-01")
+        if "role: gpu" in text:  # The page's patch loads the kernel modules for this role.
+            patches = (item.text for item in blocks(block.page, "yaml") if item.text.startswith("# patches/role/gpu/"))
+            write_files(tmp_path, {content.split()[1]: content.encode() for content in patches})
         shared = (item.text for item in blocks(block.page, "yaml") if item.text.startswith("# shared/"))
         write_files(tmp_path, {content.split()[1]: content.encode() for content in shared})
         platform = yaml.safe_load(text)["config"].get("talos-stacks:cluster", {}).get("platform", {})

@@ -30,6 +30,7 @@ ALLOWED = {
     "docs/how-to/existing-pki.md": {"pulumi config"},
     "docs/how-to/deploy.md": {"pulumi cancel", "pulumi destroy", "pulumi install", "pulumi state", "pulumi up"},
     "docs/how-to/patches.md": {".venv/bin/python"},
+    "docs/how-to/bare-metal.md": {"pulumi preview", "pulumi up"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
     "talos_stacks/project/template/README.md": {"make setup"},
     "tools/bench/README.md": {"make bench", "pulumi preview", "pulumi up"},

@@ -16,7 +16,7 @@ from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle, resolve_patch_secrets
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.migration.restricted_secrets import restricted_uses
-from tests.docs.examples import RECIPES
+from tests.docs.examples import PATCH, RECIPES
 from tests.docs.pages import blocks
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warnings, raw, rendered, stack, write
 from tests.oracle.library import query_library
@@ -32,6 +32,7 @@ _CONTRACTS = {
     ", from contract v1.14 on": ("v1.14",),
     "": tuple(_VERSIONS),
 }
+_NVIDIA = [f"siderolabs/nvidia-{name}-production" for name in ("open-gpu-kernel-modules", "container-toolkit")]
 _LIBRARIES = {"v1.13": "1.13.9", "v1.14": "1.14.1"}
 
 
@@ -55,6 +56,10 @@ class Recipe:
         """The changes to the test stack that the recipe needs."""
         extensions = [f"siderolabs/{name}" for name in ("drbd", "tailscale") if name in self.text]
         changes = {**BARE_METAL, "images": {"default": {"extensions": extensions}}}
+        if self.file.startswith("role/gpu/"):
+            control_plane, worker = BARE_METAL["nodes"]
+            changes["images"]["gpu"] = {"extensions": _NVIDIA}
+            changes |= {"roles": {"gpu": {}}, "nodes": [control_plane, worker | {"role": "gpu", "image": "gpu"}]}
         return {**changes, "versions": _VERSIONS[self.contract]}
 
 
@@ -63,7 +68,8 @@ def to_base64(text: str) -> str:
 
 
 def recipes() -> Iterator[Recipe]:
-    for text in (block.text for block in blocks(RECIPES, "yaml")):
+    (gpu,) = (block for block in blocks("docs/how-to/gpu.md", "yaml") if PATCH.match(block.text))
+    for text in (block.text for block in (*blocks(RECIPES, "yaml"), gpu)):
         header = _HEADER.match(text)
         assert header, f"a recipe must start with a comment naming its file and contract: {text[:80]}"
         yield from (Recipe(header[1], text, contract) for contract in _CONTRACTS[header[2]])

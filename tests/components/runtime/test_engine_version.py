@@ -75,7 +75,7 @@ def test_minimum_version_is_the_same_everywhere() -> None:
     assert f">={minimum}" == REQUIRED_VERSION
     for project in ("Pulumi.yaml", "talos_stacks/project/template/Pulumi.yaml"):
         assert load((ROOT / project).read_text())[0]["requiredPulumiVersion"] == REQUIRED_VERSION
-    for page in ("how-to/install.md", "reference/errors.md"):
+    for page in ("how-to/install.md", "how-to/failed-update.md"):
         assert re.findall(r"`pulumi` (\S+) or newer", (ROOT / "docs" / page).read_text()) == [minimum]
 
 
