@@ -16,8 +16,8 @@ OTHER_FILE = re.compile(r"# (?!Pulumi\.[\w-]+\.yaml|patches/)[\w./-]+\.ya?ml\b")
 
 
 def guide_cluster(platform: str) -> Any:
-    """Return the cluster that a platform's guide builds."""
-    (block,) = (it for it in blocks(f"docs/how-to/{platform}.md", "yaml") if STACK_FILE.match(it.text))
+    """Return the cluster that a platform's guide builds, which is the first stack file on its page."""
+    block = next(it for it in blocks(f"docs/how-to/{platform}.md", "yaml") if STACK_FILE.match(it.text))
     return yaml.safe_load(block.text)["config"]["talos-stacks:cluster"]
 
 
