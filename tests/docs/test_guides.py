@@ -25,7 +25,7 @@ ALLOWED = {
         *("pulumi install", "pulumi login", "pulumi stack", "pulumi preview", "pulumi up"),
     },
     "docs/how-to/ci.md": {"make setup"},
-    "docs/how-to/install.md": {"make setup"},
+    "docs/how-to/install.md": {"make bundle", "make lab", "make setup"},
     "docs/how-to/import-talos-cluster.md": {"pulumi destroy", "pulumi stack"},
     "docs/how-to/existing-pki.md": {"pulumi config"},
     "docs/how-to/deploy.md": {"pulumi cancel", "pulumi destroy", "pulumi install", "pulumi state", "pulumi up"},

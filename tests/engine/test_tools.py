@@ -95,7 +95,7 @@ def test_old_pulumi_without_go_is_reported_with_a_fix(home: Path) -> None:
 def test_advised_go_version_builds_every_tool() -> None:
     lines = [re.search(r"^go (\S+)", file.read_text(), re.M)[1] for file in PACKAGE.rglob("go.mod")]
     assert max(lines, key=lambda version: [int(part) for part in version.split(".")]) == GO_VERSION
-    assert f"Go {GO_VERSION} or newer" in (DATA / "docs/reference/installation.md").read_text()
+    assert f"Go {GO_VERSION} or newer" in (DATA / "docs/how-to/install.md").read_text()
 
 
 def test_version_falls_back_to_go_build_info(home: Path) -> None:

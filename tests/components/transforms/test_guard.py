@@ -232,7 +232,7 @@ def test_sample_shows_no_secret_as_a_plain_value():
 
 
 def test_manual_lists_the_guarded_options():
-    section = (ROOT / "docs/reference/library.md").read_text().partition("### Guarded options")[2].partition("\n#")[0]
+    section = (ROOT / "docs/how-to/library.md").read_text().partition("### Guarded options")[2].partition("\n#")[0]
     first_cells = " ".join(re.findall(r"^\| (`.*?) \|", section, re.MULTILINE))
     listed = {*guard.GUARDED, *guard.NOT_ADDED_TO_OPERATIONS, *guard.NOT_ADDED_TO_ANY}
     assert set(re.findall(r"`(\w+)`", first_cells)) == listed
