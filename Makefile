@@ -107,7 +107,7 @@ mutations: setup $(if $(TESTS),,protoc $(TEST_TOOLS)) ## break the guards, and c
 		$(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(BUDGET),--budget $(BUDGET)) $(if $(filter yes,$(RESUME)),--resume)
 
 .PHONY: test-real
-test-real: setup ## test the whole lifecycle on four real machines, which it ERASES after asking, or on a Proxmox VE host: see docs/maintainers/test-on-real-machines.md
+test-real: setup ## test the whole lifecycle on four real machines, which it ERASES after asking, or on a Proxmox VE host: see tests/real/README.md
 	@$(BIN)/python -m tests.real
 
 .PHONY: chaos

@@ -27,7 +27,7 @@ config:
           - siderolabs/nvidia-open-gpu-kernel-modules-production
           - siderolabs/nvidia-container-toolkit-production
     manifests:
-      folders: [nvidia-pods] # the RuntimeClass and the device plugin (docs/how-to/patch-recipes.md#run-gpu-pods)
+      folders: [nvidia-pods] # the RuntimeClass and the device plugin (docs/how-to/gpu.md)
     platform:
       kind: proxmox
       endpoint: https://pve.example.internal:8006

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=docs/stack.schema.json
-# Shared infrastructure for Pulumi.staging.yaml and its applications (docs/reference/scaleway.md#use-a-foundation). Omit any part, or set its id to use an existing one.
+# Shared infrastructure for Pulumi.staging.yaml and its applications (docs/how-to/scaleway.md#use-a-foundation). Omit any part, or set its id to use an existing one.
 # Deploy this stack before the stack staging. Before a preview, set the API key:
 #   pulumi config set --secret scalewayAccessKey
 #   pulumi config set --secret scalewaySecretKey

@@ -4,7 +4,7 @@
 # Before a preview, deploy the stack staging-foundation. Then set the API key that creates the cluster:
 #   pulumi config set --secret scalewayAccessKey
 #   pulumi config set --secret scalewaySecretKey
-# Also set the API key of the cloud controller manager (docs/reference/scaleway.md#add-load-balancers-and-volumes):
+# Also set the API key of the cloud controller manager (docs/how-to/scaleway.md#add-load-balancers-and-volumes):
 #   pulumi config set --secret scalewayClusterAccessKey
 #   pulumi config set --secret scalewayClusterSecretKey
 config:
@@ -23,7 +23,7 @@ config:
     images:
       default: { extensions: [siderolabs/gvisor, siderolabs/kata-containers] }
     # To replace Flannel with Cilium and add the CSI driver, follow this example before the first update:
-    # docs/reference/manifests.md#example-cilium-and-storage-on-scaleway
+    # docs/how-to/manifests.md#example-cilium-and-storage-on-scaleway
     manifests:
       folders: [scaleway, runtime-classes] # the cloud controller manager, and RuntimeClasses for gVisor and Kata
     platform:

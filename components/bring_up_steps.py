@@ -372,7 +372,7 @@ class BringUpSteps:
             client_configuration=self._shared.secrets.client_configuration,
             timeouts=cluster.KubeconfigTimeoutsArgs(create=timeout, update=timeout),
             opts=self._talos_options(
-                # Pulumi destroys nothing that a protected resource depends on (ADR 22). A component in this
+                # Pulumi destroys nothing that a protected resource depends on. A component in this
                 # list stands only for its children, so each one is also listed by its URN.
                 depends_on=self._servers.after_cleanup(
                     [*after, *components, *(component.urn.apply(DependencyResource) for component in components)]

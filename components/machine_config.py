@@ -68,7 +68,7 @@ class MachineConfigArgs:
 
 
 class MachineConfig(pulumi.ComponentResource):
-    """A node's base config with its patches applied. This component has no child resources (ADR 55).
+    """A node's base config with its patches applied. This component has no child resources.
 
     A config upgrades no node, so each later update warns if the node runs another Talos version.
     """

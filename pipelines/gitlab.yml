@@ -37,7 +37,7 @@ variables:
       if [ "${TALOS_STACKS_DISPOSABLE_RUNNERS:-}" != yes ] &&
         echo "${CI_RUNNER_TAGS:-}" | grep -qE "(^|[\", ])$TALOS_STACKS_RUNNER([\",]|\$)"; then
         echo "This job runs a merge request's code, but its runner has the tag $TALOS_STACKS_RUNNER." \
-          "Turn off 'Run untagged jobs' for that runner; see docs/reference/pipelines.md#runners" >&2
+          "Turn off 'Run untagged jobs' for that runner; see docs/how-to/ci.md#runners" >&2
         exit 1
       fi
 

@@ -13,5 +13,5 @@ def pytest_runtest_makereport(item):
     report = yield
     if report.skipped and os.environ.get("CI") and re.split(r"[\[@]", item.nodeid)[0] in EVERY_RUN:
         report.outcome = "failed"
-        report.longrepr = f"docs/maintainers/guarantees.md cites this test, so CI must not skip it: {report.longrepr}"
+        report.longrepr = f"tests/guarantees.yaml cites this test, so CI must not skip it: {report.longrepr}"
     return report

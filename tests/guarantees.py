@@ -1,12 +1,10 @@
-"""Read the guarantees and the README's promises, with their tests, from docs/maintainers/guarantees.md."""
+"""Read the guarantees and the README's promises, with their tests, from guarantees.yaml."""
 
-import re
 from dataclasses import dataclass
 
-from tests.checkout import ROOT
+import yaml
 
-PAGE = ROOT / "docs/maintainers/guarantees.md"
-_CITATION = re.compile(r"`([^`]+::[^`]+)`")
+from tests.checkout import ROOT
 
 
 @dataclass(frozen=True)
@@ -19,28 +17,18 @@ class Row:
     later: tuple[str, ...]
 
 
-def read_rows(markdown: str) -> list[Row]:
-    """Return the rows of all tables, without their headers."""
-    rows = []
-    section = ""
-    is_table_body = False
-    for line in markdown.splitlines():
-        if line.startswith("## "):
-            section = line.removeprefix("## ")
-        if not line.startswith("|"):
-            is_table_body = False
-        elif is_table_body:
-            text, every_run, later = line.strip().removeprefix("|").removesuffix("|").split("|")
-            rows.append(Row(section, text.strip(), _test_ids(every_run), _test_ids(later)))
-        elif line.startswith("| ---"):
-            is_table_body = True
-    return rows
+def read_rows(text: str) -> list[Row]:
+    return [
+        Row(section, row["text"], _test_ids(row, "every_run"), _test_ids(row, "later"))
+        for section, rows in yaml.load(text, yaml.CSafeLoader).items()
+        for row in rows
+    ]
 
 
-def _test_ids(cell: str) -> tuple[str, ...]:
-    return tuple(f"tests/{citation}" for citation in _CITATION.findall(cell))
+def _test_ids(row: dict, key: str) -> tuple[str, ...]:
+    return tuple(f"tests/{test}" for test in row.get(key, ()))
 
 
-ROWS = read_rows(PAGE.read_text())
+ROWS = read_rows((ROOT / "tests/guarantees.yaml").read_text())
 EVERY_RUN = frozenset(test for row in ROWS for test in row.every_run)
 """The test functions that every CI run selects, apart from their cases with the marker ``exhaustive``."""

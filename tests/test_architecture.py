@@ -17,8 +17,6 @@ ROOT = Path(__file__).resolve().parent.parent
 CONFIG = tomllib.loads((ROOT / "importlinter.toml").read_text())["tool"]["importlinter"]
 PACKAGES = CONFIG["root_packages"]
 PROTECTED = [contract for contract in CONFIG["contracts"] if contract["type"] == "protected"]
-DECISIONS = ROOT / "docs/explanation/decisions"
-RECORDS = sorted(DECISIONS.glob("[0-9]*.md"))
 
 
 def files(*modules):
@@ -176,18 +174,6 @@ def test_no_displayed_path_is_compared():
         or (is_call_of(node, "startswith", "endswith") and is_displayed_path(node.func.value))
     ]
     assert comparisons == []
-
-
-def test_decision_records_are_indexed_under_unique_numbers():
-    names = [path.name for path in RECORDS]
-    assert sorted(re.findall(r"\]\((\d{4}-.*?)\)", (DECISIONS / "index.md").read_text())) == names
-    assert len({name[:4] for name in names}) == len(names)
-
-
-def test_code_cites_only_existing_decision_records():
-    cited = {int(number) for path in files(*PACKAGES) for number in re.findall(r"\bADR (\d+)", path.read_text())}
-    assert cited
-    assert cited <= {int(path.name[:4]) for path in RECORDS}
 
 
 def test_tests_share_code_only_through_support_modules():

@@ -1,5 +1,5 @@
 # Runs `make test-real` with every real part: official Talos in QEMU, the official Pulumi and the Talos provider plugin.
-# This workflow has not run yet. See docs/maintainers/test-on-real-machines.md#the-scheduled-workflow.
+# This workflow has not run yet. See tests/real/README.md#the-scheduled-workflow.
 name: real
 on:
   schedule:

@@ -37,9 +37,9 @@ from .change import StackChange
 
 _KUBERNETES = ("versions", "kubernetes")
 _ETCD_IMAGE = ("cluster", "etcd", "image")
-_ETCD_MANUAL = "docs/reference/upgrades.md#etcd-versions"
-_ROLLBACK_MANUAL = "docs/reference/upgrades.md#if-a-rollback-is-not-safe"
-_UNPIN = "docs/reference/project-updates.md#unpin-an-earlier-import"
+_ETCD_MANUAL = "docs/how-to/upgrade.md#etcd-versions"
+_ROLLBACK_MANUAL = "docs/how-to/upgrade.md#if-a-rollback-is-not-safe"
+_UNPIN = "docs/how-to/update.md#unpin-an-earlier-import"
 _PINNING_CHECK = "topology-owned"
 
 

@@ -181,7 +181,7 @@ def check_gateway_certificates(change: StackChange) -> Iterator[Finding]:
     if names := [old.name for old in configs if not _has_name(old, _TALOS_NAMES, gateway)]:
         hint = (
             "first run `up` over your current route with this key, `firewall`, platform.talosApi.open set to false and"
-            " no new nodes; if port forwards are that route, see docs/reference/openstack.md#change-the-floating-ips."
+            " no new nodes; if port forwards are that route, see docs/how-to/openstack.md#change-the-floating-ips."
             " If their floating IP is lost, run that update from a server in the nodes' network"
         )
         if platform.kind == "scaleway":

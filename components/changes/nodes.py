@@ -28,7 +28,7 @@ _RETIRE_MANUAL = "docs/how-to/nodes.md#retire-a-node"
 _OWN_MACHINE = ", and its machine is deleted unless the program keeps it"
 _ROLE_IS_FIXED = "a node keeps its role until it is reset"
 _HOLD_MANUAL = "docs/how-to/nodes.md#hold-a-node"
-_RESTORE_MANUAL = "docs/how-to/restore-etcd.md#restore-to-new-machines"
+_RESTORE_MANUAL = "docs/how-to/etcd.md#restore-to-new-machines"
 _SCHEDULING = "allowSchedulingOnControlPlanes"
 
 

@@ -37,14 +37,14 @@ _STEPS = {
 _FOLLOW_UP = {
     "talos": "Old talosconfigs stop working: issue new ones with `talos-stacks access --role ROLE --out FILE`",
     "kubernetes": "Old kubeconfigs stop working: run `talos-stacks kubeconfig --force`. The pods that have the old"
-    " CA are restarted, one of each workload at a time (docs/reference/secrets.md#phases-of-a-ca-rotation)",
+    " CA are restarted, one of each workload at a time (docs/how-to/secrets.md#phases-of-a-ca-rotation)",
     "token": "No node can join with the old token: machine configs that were generated elsewhere need the new one",
 }
 """What the user must do after each kind of rotation."""
 _ENCRYPTION = ("apiServer", "encryption")
 _ACCEPT_UNREADABLE = ("rollout", "acceptUnreadableSecrets")
 _ENCRYPTION_MANUAL = "docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest"
-_CUSTOM_MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
+_CUSTOM_MANUAL = "docs/how-to/migrate-from-kubeadm.md#encrypted-clusters"
 _RESTORE_PATCH = f"restore the previous {ENCRYPTION_KIND} until the kubeadm section is removed"
 _STACK_PROVIDERS = (IDENTITY, f"secretbox {SECRETBOX_KEY}")
 """The providers that ``apiServer.encryption`` can configure without a patch."""

@@ -70,7 +70,7 @@ def check_untested_rollback(change: StackChange) -> Iterator[Finding]:
     upgraded = (node for node in topology.controlplanes if _upgraded_minor(change, node) == NEXT_TALOS)
     if nodes := [node for node in upgraded if topology.talos_of(node).contract < NEXT_TALOS]:
         message = f"may not start etcd on {node_list(nodes)}, because the etcd version of Talos {NEXT_TALOS} is unknown"
-        hint = "compare the etcd versions in the release notes first (docs/reference/upgrades.md#etcd-versions)"
+        hint = "compare the etcd versions in the release notes first (docs/how-to/upgrade.md#etcd-versions)"
         yield Finding.at(topology.place_of_talos(nodes[0]), topology.talos_of(nodes[0]), message, hint)
 
 

@@ -222,7 +222,7 @@ async def check_network_users(settings: Foundation, state: StateIndex, config: p
         return [cause.finding(f"{effect} any cluster ({error})", "try again once the key can read Scaleway's IPAM")]
     if not users:
         return []
-    manual = "docs/reference/scaleway.md#change-the-network-or-the-gateway"
+    manual = "docs/how-to/scaleway.md#change-the-network-or-the-gateway"
     return [cause.finding(f"{effect} {describe_users(users)}", f"see {manual}")]
 
 
@@ -239,5 +239,5 @@ def check_changes(settings: Foundation, state: Sequence[Resource]) -> Iterator[F
         version = str(instance.outputs.get("engine", "")).rpartition("-")[2]
         if version not in ("", str(database.postgresql)) and not instance.is_external:
             message = f"differs from the database's version {version}, and an upgrade gives the database another ID"
-            hint = f"restore {version}, or see docs/reference/scaleway.md#upgrade-the-database"
+            hint = f"restore {version}, or see docs/how-to/scaleway.md#upgrade-the-database"
             yield Finding.at(("foundation", "database", "postgresql"), database.postgresql, message, hint)

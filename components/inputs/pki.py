@@ -44,7 +44,7 @@ _UNREAD = SecretsSource(Path(), is_pki=True)
 _PKI_MANUAL = "docs/how-to/existing-pki.md"
 NO_KUBEADM = "TALOS_STACKS_NO_KUBEADM"
 """The environment variable that confirms that an endpoint whose Nodes cannot be listed is no kubeadm cluster."""
-_MANUAL = "docs/reference/kubeadm-migration.md#the-endpoint-check"
+_MANUAL = "docs/how-to/migrate-from-kubeadm.md#the-endpoint-check"
 _SECONDS = 2.0
 _FIRST_SECONDS = 6.0  # A resolver tries its second nameserver after 5 s.
 

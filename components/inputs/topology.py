@@ -22,7 +22,7 @@ from talos_stacks.topology.unknown_values import UnknownValues
 from .plan import RenderedStack, default_config, read_config_object, validation_error, with_shared_settings
 from .substitutes import Substitutes
 
-MANUAL = "docs/reference/library.md#outputs"
+MANUAL = "docs/how-to/library.md#use-outputs"
 MACHINE = "machine"
 """The key of a node's entry with the resource of its machine. No stack file can have it."""
 _NOT_PLAIN = "cannot be a Pulumi Output, because a preview needs it to list the resources"

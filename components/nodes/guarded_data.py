@@ -1,4 +1,4 @@
-"""Reject a stack file that would erase a VM or a volume that the user has not named (ADR 61).
+"""Reject a stack file that would erase a VM or a volume that the user has not named.
 
 `retire: true` names a node or a volume. `talos-stacks replace`, ``--replace`` and a taint name a node's VM, and so does
 a key in its own entry if it has no data disk. Any other change that costs a disk may be a mistake, such as a line that

@@ -1,4 +1,4 @@
-"""Stop a replacement or deletion that the user has not asked for (ADR 61), or a change that the platform rejects."""
+"""Stop a replacement or deletion that the user has not asked for, or a change that the platform rejects."""
 
 import asyncio
 import shlex
@@ -18,7 +18,7 @@ from talos_stacks.state.scaleway import successor_name
 from .base import PlatformModule
 from .hooks import Rejections
 
-_MANUAL = "docs/reference/errors.md#a-provider-wants-to-replace-a-machine"
+_MANUAL = "docs/how-to/failed-update.md#a-provider-wants-to-replace-a-machine"
 
 
 class ReplacementGuard:
@@ -167,7 +167,7 @@ def _differing_inputs(resource: StateResource, inputs: Mapping[str, Any], ignore
 class ErasureGuard:
     """Guards the VMs and volumes in the state that the user has not agreed to lose.
 
-    A program has no hook before a deletion (ADR 61). So a replacement is made to create first, where a hook stops it.
+    A program has no hook before a deletion. So a replacement is made to create first, where a hook stops it.
     And Pulumi deletes what the program has not registered only if the program succeeds.
     """
 

@@ -1,4 +1,4 @@
-"""Import existing machines and volumes into the stack without changing them (ADR 57)."""
+"""Import existing machines and volumes into the stack without changing them."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

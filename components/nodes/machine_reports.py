@@ -1,4 +1,4 @@
-"""Ask Talos at a node's address which VM it runs in, before an import or a change takes a VM for that node (ADR 76)."""
+"""Ask Talos at a node's address which VM it runs in, before an import or a change takes a VM for that node."""
 
 import asyncio
 from collections.abc import Collection, Iterable, Mapping

@@ -1,1 +1,1 @@
-"""The relay between the Talos provider and the nodes. The provider never connects to a node itself (ADR 3)."""
+"""The relay between the Talos provider and the nodes. The provider never connects to a node itself."""

@@ -32,7 +32,7 @@ from ..runtime.confirmed_inputs import bind_input
 from ..runtime.messages import log_info
 
 _INPUT = "the snapshot in bootstrap.recoverFrom"
-_MANUAL = "docs/reference/recovery.md#create-a-cluster-from-a-snapshot"
+_MANUAL = "docs/how-to/etcd.md#create-a-cluster-from-a-snapshot"
 _RETRYABLE_CODES = frozenset({Code.FAILED_PRECONDITION, Code.UNAVAILABLE, Code.UNAUTHENTICATED, Code.DEADLINE_EXCEEDED})
 
 

@@ -51,7 +51,7 @@ _RECOVERY_SECONDS = 60.0
 _MAX_CAUSES = 5
 _PROBES = 3
 """On how many nodes of a role the pod network is probed, as long as the probes prove nothing."""
-_MANUAL = "docs/how-to/network-changes.md"
+_MANUAL = "docs/how-to/networking.md#change-the-network-of-running-nodes"
 
 
 class EffectGate(EffectCheck):

@@ -132,13 +132,13 @@ def require_refresh_after_failure(
             "an earlier update failed, and left values in the state that the platform may not have:",
             *failures,
             "fix the cause or revert the change, then run `talos-stacks up --refresh`"
-            " (docs/reference/errors.md#the-platform-rejected-a-change)",
+            " (docs/how-to/failed-update.md#the-platform-rejected-a-change)",
         ]
     )
     if has_new_credential:
         message += (
             "\na refresh with plain Pulumi would use the old credential in the state, so first store the new one with"
-            " `talos-stacks recover` (docs/reference/secrets.md#a-new-credential-with-plain-pulumi)"
+            " `talos-stacks recover` (docs/how-to/credentials.md#replace-the-platforms-credential)"
         )
     if not pulumi.runtime.is_dry_run():
         raise pulumi.RunError(f"nothing was changed: {message}")

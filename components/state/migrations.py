@@ -32,7 +32,7 @@ _FROM_KUBEADM = ("k8s", "k8s_aggregator", "k8s_service_account", "etcd", "bootst
 
 
 class AddressMapping:
-    """Lets this process reach the nodes through the stack's Talos endpoints or gateway port forwards (ADR 47)."""
+    """Lets this process reach the nodes through the stack's Talos endpoints or gateway port forwards."""
 
     def __init__(self, topology: Topology) -> None:
         self._deployed: set[IPv4Address | IPv6Address] = set()
@@ -58,7 +58,7 @@ class AddressMapping:
 
 
 class CertRenewal:
-    """A state migration of ``Cluster`` that replaces client certificates that expire soon (ADR 36).
+    """A state migration of ``Cluster`` that replaces client certificates that expire soon.
 
     Every resource that calls a node has the certificate among its inputs. Pulumi compares inputs with the state only
     after migrations, so it finds no difference and touches no node. The certificate in the kubeconfig is renewed too,

@@ -63,7 +63,7 @@ _PACKAGES = {
 }
 _FIX = (
     "leave these options as they are in `args.opts`, and add others with `ResourceOptions.merge(args.opts, ...)`"
-    "; keep the tags in `args.props` too (docs/reference/library.md#guarded-options)"
+    "; keep the tags in `args.props` too (docs/how-to/library.md#guarded-options)"
 )
 _SAMPLE_SECONDS = 30
 """How long the samples may take. An asynchronous transform may wait for something that comes after the component."""

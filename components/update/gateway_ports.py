@@ -1,4 +1,4 @@
-"""Keep the gateway's ports to the nodes open during an update (ADR 47)."""
+"""Keep the gateway's ports to the nodes open during an update."""
 
 import asyncio
 

@@ -23,7 +23,7 @@ from talos_stacks.topology import Topology
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder
 
-_MANUAL = "docs/reference/up.md#the-address-of-a-new-cluster"
+_MANUAL = "docs/how-to/deploy.md#the-address-of-a-new-cluster"
 _PREVIEW_SECONDS = 2.0
 _UPDATE_SECONDS = 6.0  # A resolver tries its second nameserver after 5 s.
 

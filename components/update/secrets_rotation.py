@@ -1,4 +1,4 @@
-"""Rotate a cluster's CAs and bootstrap token. See ADR 41."""
+"""Rotate a cluster's CAs and bootstrap token."""
 
 from collections.abc import Collection
 from dataclasses import asdict, replace

@@ -19,7 +19,7 @@ jobs:
         if: runner.environment == 'self-hosted' && vars.TALOS_STACKS_DISPOSABLE_RUNNERS != 'yes'
         run: |
           echo "::error::$RUNNER_NAME is self-hosted, and this job runs a pull request's code." \
-            "Set runs-on in validate.yml to a hosted runner; see docs/reference/pipelines.md#runners"
+            "Set runs-on in validate.yml to a hosted runner; see docs/how-to/ci.md#runners"
           exit 1
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:

@@ -352,7 +352,7 @@ class FloatingIp:
             hint = (
                 "create one with `openstack floating ip create`, and set it in platform.gateway.address. If the nodes"
                 " already run, their certificates lack it, so run the next update from a server in their network, with"
-                " platform.talosApi.open set to false (docs/reference/openstack.md#replace-a-lost-floating-ip)"
+                " platform.talosApi.open set to false (docs/how-to/openstack.md#replace-a-lost-floating-ip)"
             )
             if not found:
                 raise UnusableError(f"the project has no such floating IP; {hint}", HTTPStatus.NOT_FOUND)

@@ -1,11 +1,11 @@
-"""Which machine a node is. An address or a certificate does not say: stacks can share both. See ADR 68."""
+"""Which machine a node is. An address or a certificate does not say: stacks can share both."""
 
 import json
 import os
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import astuple, dataclass, field
 
-MANUAL = "docs/reference/errors.md#another-machine"
+MANUAL = "docs/how-to/failed-update.md#another-machine"
 ACCEPT_MACHINE = "TALOS_STACKS_ACCEPT_MACHINE"
 """The environment variable that names, separated by commas, the nodes whose machines an update may reconfigure whatever
 they report. No error suggests it, because pasting it would defeat the check."""

@@ -2,7 +2,7 @@
 
 import platform
 
-GUIDE = "docs/reference/installation.md#macos"
+GUIDE = "docs/how-to/install.md#macos"
 
 
 def is_macos() -> bool:

@@ -42,7 +42,7 @@ UNKNOWN_COMMAND = (
     "nothing was changed: the command line of Pulumi cannot be found, so the guards cannot check its operation or flags"
     " such as --target and --replace; run `pulumi up`, `preview`, `refresh` or `destroy` as the same user and in the"
     " same container as the program, and let Pulumi start its language host and providers itself"
-    " (docs/reference/up.md#plain-pulumi)"
+    " (docs/how-to/deploy.md#plain-pulumi)"
 )
 
 

@@ -1,4 +1,4 @@
-"""File locks with which the program and its provider coordinate. See ADR 33.
+"""File locks with which the program and its provider coordinate.
 
 The operating system releases the lock of a killed process. The provider imports this module when it starts.
 """

@@ -3,7 +3,7 @@
 Talos accepts ingress by default. A rule then closes its ports to all sources outside its subnets, including replies to
 the node's own connections. If the default action is block, a rule opens its ports, and replies are always accepted.
 
-Maintenance mode takes a partial config without ending. The first complete config replaces that one. See ADR 77.
+Maintenance mode takes a partial config without ending. The first complete config replaces that one.
 """
 
 from collections.abc import Mapping, Sequence

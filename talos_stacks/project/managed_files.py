@@ -200,7 +200,7 @@ class _Planner:
         if _RUNNER_GUARD in new and _RUNNER_GUARD not in copy and {*_RUNNER.findall(copy)} - {*_RUNNER.findall(new)}:
             self.changes.notes.append(
                 f"the jobs of {workflow} now fail on a self-hosted runner, because they run a pull request's code; set"
-                " runs-on to a hosted runner, or declare yours disposable (docs/reference/pipelines.md#runners)"
+                " runs-on to a hosted runner, or declare yours disposable (docs/how-to/ci.md#runners)"
             )
 
     def _offer(self, name: str, new: bytes, reason: str) -> None:

@@ -1,4 +1,4 @@
-"""The deployed cluster according to the Pulumi state. An update reads it before it registers anything (ADR 21)."""
+"""The deployed cluster according to the Pulumi state. An update reads it before it registers anything."""
 
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace

@@ -13,7 +13,7 @@ from talos_stacks.state.index import StateIndex
 from talos_stacks.state.proxmox import STALE_UUIDS, stale_uuids
 from talos_stacks.state.resource import StateResource
 
-MANUAL = "docs/how-to/dead-host.md"
+MANUAL = "docs/how-to/dead-node.md#a-proxmox-ve-host-is-down"
 """The runbook that every message about an offline host links to."""
 STALE_VMS = "staleVms"
 """The output of the ``Platform`` component that has the node's name for the ID of each VM that was given up."""

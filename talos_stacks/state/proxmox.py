@@ -1,4 +1,4 @@
-"""What the state says about Proxmox VE VMs: their SMBIOS UUIDs (ADR 76), their disks and their migrations.
+"""What the state says about Proxmox VE VMs: their SMBIOS UUIDs, their disks and their migrations.
 
 A refresh reads whichever guest has a VM's ID into the state. So the UUIDs are outputs of components, which it skips.
 """

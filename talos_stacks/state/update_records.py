@@ -1,4 +1,4 @@
-"""What an update stores beside its resources: its release, earlier changes, and what it sets out to do (ADR 69).
+"""What an update stores beside its resources: its release, earlier changes, and what it sets out to do.
 
 These are outputs of components, because an input or a new resource would be a change in the preview. Pulumi takes the
 outputs of a component once in each update. So what an update stores before it changes a machine is an output of

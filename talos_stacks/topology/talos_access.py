@@ -9,7 +9,7 @@ NAMESPACE = "talos-access"
 """The Kubernetes namespace with the Secret of each role."""
 CONFIG_MAP = "cluster"
 """The ConfigMap with what the talosconfig in a Secret lacks: the cluster's name, endpoints and nodes."""
-MANUAL = "docs/how-to/single-sign-on.md"
+MANUAL = "docs/how-to/credentials.md"
 
 
 def account_name(role: str) -> str:

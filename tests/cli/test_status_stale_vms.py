@@ -96,7 +96,10 @@ def test_offline_host_is_named_for_the_nodes_that_are_silent(deployed, tmp_path)
 @pytest.mark.parametrize(
     ("answer", "reason"),
     [
-        (asyncio.Event().wait, "its API did not answer within 0 s; see docs/how-to/dead-host.md"),
+        (
+            asyncio.Event().wait,
+            "its API did not answer within 0 s; see docs/how-to/dead-node.md#a-proxmox-ve-host-is-down",
+        ),
         (AsyncMock(side_effect=ProxmoxError(401, "authentication failure")), "Proxmox VE: authentication failure"),
     ],
 )

@@ -221,7 +221,7 @@ def test_lock_file_identifies_the_files_of_another_release(update, run, tmp_path
     write_files(project, {".lab/lab/run.json": json.dumps({"pid": os.getpid()}).encode()})
     code, out, _ = update("--yes")
     assert "26-time.yaml.j2 has changed" not in out, "it renders to nothing for this stack"
-    assert "stop the lab of lab with `talos-stacks lab down --all`" in out and "upgrade-notes.md" in out
+    assert "stop the lab of lab with `talos-stacks lab down --all`" in out and "changelog.md" in out
     assert (
         code == 0
         and "the patch files change no machine config" not in out

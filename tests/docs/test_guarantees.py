@@ -75,7 +75,7 @@ def test_cited_tests_exist():
 
 def test_markers_select_the_cited_tests_for_every_commit():
     left_out = [test for test in sorted(EVERY_RUN) if not runs_for_every_commit(marks_of(test))]
-    assert left_out == [], "give a whole stack the marker `smoke`, or cite the test in the last column"
+    assert left_out == [], "give a whole stack the marker `smoke`, or cite the test under `later`"
 
 
 def test_no_test_is_cited_in_both_columns():
@@ -98,7 +98,7 @@ def test_new_claim_is_detected():
 
 
 def test_row_with_only_a_later_test_has_none_for_every_run():
-    (row,) = read_rows("## Data\n\n| Guarantee | A | B |\n| --- | --- | --- |\n| `up` works. | | `a.py::test_b` |\n")
+    (row,) = read_rows("Data: [{ text: '`up` works.', later: ['a.py::test_b'] }]")
     assert (row.text, row.every_run, row.later) == ("`up` works.", (), ("tests/a.py::test_b",))
 
 

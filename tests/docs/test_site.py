@@ -23,10 +23,10 @@ def site() -> Path:
     return ROOT / "dist/site"
 
 
-def test_search_index_has_every_page_but_the_archive(site: Path):
+def test_search_index_has_every_page(site: Path):
     index = json.loads((site / "search/search_index.json").read_text())
     indexed = {entry["location"].partition("#")[0] for entry in index["docs"]}
-    assert indexed == set(MANUAL.values()) - {"reference/archive.html"}
+    assert indexed == set(MANUAL.values())
 
 
 def test_mermaid_blocks_become_diagrams(site: Path):

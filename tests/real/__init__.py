@@ -1,1 +1,1 @@
-"""The life cycle of a cluster on real Talos machines. See docs/maintainers/test-on-real-machines.md."""
+"""The life cycle of a cluster on real Talos machines. See tests/real/README.md."""

@@ -31,7 +31,7 @@ def main() -> int:
             raise SettingsError(errors)
         _confirm(settings)
     except SettingsError as error:
-        sys.stderr.write(f"{error}\nNo machine was changed. See docs/maintainers/test-on-real-machines.md.\n")
+        sys.stderr.write(f"{error}\nNo machine was changed. See tests/real/README.md.\n")
         return 2
     return asyncio.run(_run_steps(run, steps))
 

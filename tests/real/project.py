@@ -80,7 +80,7 @@ class Project:
         if settings.is_on_proxmox and not plugins.find_plugin("proxmoxve"):
             yield (
                 "REAL_PROXMOX_URL: the Proxmox VE provider plugin is not installed; install it"
-                " (docs/reference/installation.md#provider-plugins)"
+                " (docs/how-to/install.md#provider-plugins)"
             )
         if settings.resume and not self._stack_file.exists():
             yield f"REAL_FROM: {self.folder} has no run to resume; set REAL_FOLDER, or start without REAL_FROM"

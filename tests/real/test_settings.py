@@ -175,5 +175,5 @@ def test_scheduled_workflow_has_valid_settings_with_every_real_part():
 
 
 def test_manual_lists_every_variable_and_step():
-    manual = (CHECKOUT / "docs/maintainers/test-on-real-machines.md").read_text()
+    manual = (CHECKOUT / "tests/real/README.md").read_text()
     assert [name for name in (*REQUIRED, *OPTIONAL, *STEPS, IMAGE, NODE_PORT) if f"`{name}`" not in manual] == []

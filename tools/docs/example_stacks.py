@@ -10,7 +10,7 @@ from tools import ROOT
 _INTRODUCTION = """# Example stacks
 
 The talos-stacks repository has these example clusters, each in a file `Pulumi.NAME.yaml`. In a checkout,
-`talos-stacks rehearse --stack NAME` deploys one in the [lab](lab.md). To draw your own stacks, run
+`talos-stacks rehearse --stack NAME` deploys one in the [lab](../how-to/rehearse.md). To draw your own stacks, run
 [`talos-stacks draw`](cli-inspect.md#talos-stacks-draw)."""
 
 

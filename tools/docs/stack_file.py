@@ -22,7 +22,7 @@ _INTRODUCTION = """# Stack file
 
 In a heading, `[]` stands for a list entry and `NAME` for a name of your choice. A required key must be set only if its
 section is. A node can also get required keys [from its role or zone](../how-to/nodes.md#add-many-similar-nodes).
-Any key of a cluster can come from a [shared file](extends.md).
+Any key of a cluster can come from a [shared file](../how-to/many-clusters.md#share-their-settings).
 [Checks](checks.md#stack-file) lists the rules between keys.
 
 For completion and validation in an editor, keep `# yaml-language-server: $schema=docs/stack.schema.json` as the first

@@ -33,7 +33,9 @@ the patch and have started in between, restart them.
 
 [Waive](../how-to/patches.md#waive-a-finding) the ID of the change, and remove the waiver after the upgrade. To limit
 the waiver to one node, set its `node`. To limit it to one volume, set its `value`."""
-_WITHOUT_CHANGES = "Apart from [etcd](upgrades.md#etcd-versions), this version has no change that needs a decision."
+_WITHOUT_CHANGES = (
+    "Apart from [etcd](../how-to/upgrade.md#etcd-versions), this version has no change that needs a decision."
+)
 _UNTESTED = "This version is [untested](../how-to/upgrade.md#run-an-untested-version), and its list may be incomplete."
 
 

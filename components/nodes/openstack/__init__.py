@@ -1,4 +1,4 @@
-"""OpenStack servers that boot the Image Factory's openstack image (ADR 42)."""
+"""OpenStack servers that boot the Image Factory's openstack image."""
 
 from typing import ClassVar
 
@@ -13,7 +13,7 @@ from .provider import cloud, environment, lifecycle_secrets, read_security_group
 
 
 async def identify(_: object, reports: MachineReports) -> None:
-    """Raise ``pulumi.RunError`` if a server of an import is not the one that its node runs on (ADR 76).
+    """Raise ``pulumi.RunError`` if a server of an import is not the one that its node runs on.
 
     Nova puts its ID into meta_data.json (api/metadata/base.py).
     """

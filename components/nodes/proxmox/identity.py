@@ -1,4 +1,4 @@
-"""Tell a node's VM from another guest that has its ID, and record the UUID of each VM that has none yet (ADR 76)."""
+"""Tell a node's VM from another guest that has its ID, and record the UUID of each VM that has none yet."""
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping

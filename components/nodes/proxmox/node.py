@@ -25,7 +25,7 @@ class Node(NodeComponent):
 
     Only a move updates the drive's address, which Talos would otherwise keep beside that of its config.
 
-    A VM with ``adopt`` is imported by its ID, and any change to it is rejected (ADR 57).
+    A VM with ``adopt`` is imported by its ID, and any change to it is rejected.
 
     A replacement, such as for another VM ID, removes the node from the cluster and deletes the old VM first, because
     both VMs have the same address.

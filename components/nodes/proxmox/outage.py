@@ -33,7 +33,7 @@ from .provider import settings_of, vm_of
 from .queries import open_client
 from .stale import StaleVms, describe_fence, fence_command, handle_stale_vms
 
-_ETCD_MANUAL = "docs/how-to/restore-etcd.md"
+_ETCD_MANUAL = "docs/how-to/etcd.md#etcd-is-broken"
 _NO_QUORUM_HINT = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
 
 

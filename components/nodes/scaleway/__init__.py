@@ -1,4 +1,4 @@
-"""Scaleway Instances in a private network that boot a disk image from the Image Factory (ADR 46)."""
+"""Scaleway Instances in a private network that boot a disk image from the Image Factory."""
 
 from typing import ClassVar
 
@@ -14,7 +14,7 @@ from .provider import environment, instance_of, lifecycle_secrets
 
 
 async def identify(_: object, reports: MachineReports) -> None:
-    """Raise ``pulumi.RunError`` if an Instance of an import is not the one that its node runs on (ADR 76).
+    """Raise ``pulumi.RunError`` if an Instance of an import is not the one that its node runs on.
 
     Its metadata has its ID, which Scaleway's CSI driver uses too.
     """

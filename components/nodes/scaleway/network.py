@@ -1,4 +1,4 @@
-"""The private network, its public gateway with the permanent port forwards (ADR 47), and the API's load balancer."""
+"""The private network, its public gateway with the permanent port forwards, and the API's load balancer."""
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence

@@ -47,7 +47,7 @@ the protection of a running Instance, and detach its public addresses."""
 class UserData:
     """The user data for a new Instance, and whether an existing Instance gets it too.
 
-    Talos reads the user data whenever it boots without a machine config (ADR 77).
+    Talos reads the user data whenever it boots without a machine config.
     """
 
     values: dict[str, str] | None

@@ -71,7 +71,7 @@ _add(
     "inject a fault into a machine, or clear it",
     "worker-01 reboot-late seconds=300",
     _machine,
-    click.argument("fault", help="the fault, such as never-back; see docs/reference/lab.md"),
+    click.argument("fault", help="the fault, such as never-back; see docs/how-to/rehearse.md"),
     click.argument(
         "values", nargs=-1, metavar="[KEY=VALUE]...", help="numeric arguments, such as every=3 or seconds=30"
     ),

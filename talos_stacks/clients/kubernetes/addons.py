@@ -8,7 +8,7 @@ from talos_stacks.machinery.releases.versions import ImageRef
 
 PodSpec = Mapping[str, Any]
 
-NOT_USABLE = "docs/reference/errors.md#a-new-cluster-runs-no-pods"
+NOT_USABLE = "docs/how-to/troubleshooting.md#a-new-cluster-runs-no-pods"
 
 _CHAINED_PLUGINS = ("multus", "istio", "linkerd", "whereabouts", "kuma", "consul", "sriov")
 """These write to the CNI's directory too, but they need a primary CNI."""

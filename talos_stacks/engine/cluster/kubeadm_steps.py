@@ -49,7 +49,7 @@ def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iter
         yield RemainingStep(f"only kubeadm needs {', '.join(map(str, removable))}", f"{finish} deletes these")
     if progress.leftovers.has_kube_proxy and not topology.network.kube_proxy:
         problem = "kubeadm's kube-proxy keeps its version when Kubernetes is upgraded"
-        hint = "update its image yourself, or see docs/reference/kubeadm-migration.md#after-the-migration"
+        hint = "update its image yourself, or see docs/how-to/migrate-from-kubeadm.md#afterward"
         yield RemainingStep(problem, hint, may_stay=True)
     if progress.has_unencrypted_secrets:
         yield RemainingStep("Secrets created before encryption at rest are not encrypted", f"{finish} rewrites them")

@@ -1,4 +1,4 @@
-"""Give a plain `pulumi destroy` the checks and the open ports of `talos-stacks destroy` (ADR 22).
+"""Give a plain `pulumi destroy` the checks and the open ports of `talos-stacks destroy`.
 
 No program runs, so the lifecycle provider calls this when it is configured. Pulumi configures the providers of all
 resources that it will delete before it deletes the first, also in its preview (``GenerateDeletes`` in

@@ -66,7 +66,7 @@ def read_kept_secrets(stack: PulumiStack, storage: SnapshotStorage) -> Iterator[
             yield read_secrets_yaml(entry["value"])
 
 
-_MANUAL = "docs/reference/recovery.md#create-a-cluster-from-a-snapshot"
+_MANUAL = "docs/how-to/etcd.md#create-a-cluster-from-a-snapshot"
 
 
 @dataclass(frozen=True)

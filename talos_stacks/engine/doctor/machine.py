@@ -141,7 +141,7 @@ def check_plugins(subject: CheckTarget) -> Iterator[Finding]:
 
 def check_namespaces(_: CheckTarget) -> Iterator[Finding]:
     """Check that the kernel allows the namespaces that isolate the lab. Real stacks need none."""
-    hint = "real stacks are not affected; see docs/reference/lab.md#allow-namespaces"
+    hint = "real stacks are not affected; see docs/how-to/rehearse.md#allow-namespaces"
     if not shutil.which("unshare"):
         yield notice("lab", "needs Linux namespaces, which cannot be checked without `unshare`", hint)
     elif any(_succeeds("unshare", *user, "--net", "--mount", "true") for user in (["--map-root-user"], [])):

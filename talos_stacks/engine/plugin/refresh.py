@@ -68,7 +68,7 @@ _MAX_CONCURRENT = 50
 _BEHIND_GATEWAY = "it does not answer through the gateway"
 _WITHOUT_PORTS = (
     "; this run has opened no port for its refresh, but `talos-stacks up --refresh` and `talos-stacks preview"
-    " --refresh` do (docs/reference/gateway-ports.md)"
+    " --refresh` do (docs/how-to/remote-access.md#gateway-ports)"
 )
 
 

@@ -2,7 +2,7 @@
 
 The port forwards are not Pulumi resources, because a failed or interrupted update would leave them open. Only
 ``port_keeper`` opens them. It keeps adding missing ones, since the first update creates the gateway itself. Several
-keepers can run at once, on any machines, and ``port_leases`` tells which of them closes the ports. See ADR 47.
+keepers can run at once, on any machines, and ``port_leases`` tells which of them closes the ports.
 
 With ``open: true``, this applies to the forwards to nodes in maintenance mode, and the others stay open. With
 ``platform.kubernetesApi.open``, the forward to the cluster's endpoint is opened like the others, and is not closed.
@@ -172,7 +172,7 @@ class PortForwards:
             print_notice(
                 f"warning: the gateway of {self._stack.name} has accepted no lease, so another command or update may"
                 " close the ports that this one uses; run one at a time, and check the gateway's port forwards"
-                " (docs/reference/gateway-ports.md#commands-that-run-at-the-same-time)"
+                " (docs/how-to/remote-access.md#commands-that-run-at-the-same-time)"
             )
 
     async def _are_open_without_lease(self) -> bool:
@@ -250,7 +250,7 @@ class PortForwards:
         if not all(lease.is_valid for lease in running):
             print_notice(
                 "warning: the clocks of this machine and of that command's machine differ by more than five minutes;"
-                " correct the wrong one (docs/reference/gateway-ports.md#commands-that-run-at-the-same-time)"
+                " correct the wrong one (docs/how-to/remote-access.md#commands-that-run-at-the-same-time)"
             )
         return count
 

@@ -1,4 +1,4 @@
-"""The process that opens a gateway's ports and closes them again, for a command, the program or the provider (ADR 47).
+"""The process that opens a gateway's ports and closes them again, for a command, the program or the provider.
 
 They cannot do it themselves, because closing takes one API call for each port: Pulumi kills a plugin's process group
 five seconds after a failure or Ctrl-C, and a command dies with its terminal. The keeper has a session of its own, so it

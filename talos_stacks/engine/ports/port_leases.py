@@ -1,4 +1,4 @@
-"""Leases, by which the users of a gateway's ports know of each other, so that only the last one closes them (ADR 47).
+"""Leases, by which the users of a gateway's ports know of each other, so that only the last one closes them.
 
 The gateway is the only place that they can all write to: a scheduled job may only read the state, and only Pulumi can
 lock some backends. A port forward has no label on Scaleway and no time on OpenStack. So a lease is a forward to a port

@@ -8,7 +8,7 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
-MANUAL = "docs/how-to/change-address.md"
+MANUAL = "docs/how-to/nodes.md#change-a-nodes-address"
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""Ask machines which nodes they are, before a step that would otherwise stop halfway. See ADR 68.
+"""Ask machines which nodes they are, before a step that would otherwise stop halfway.
 
 The Talos client repeats the check before each call that changes a machine.
 """

@@ -34,7 +34,7 @@ def reconfigure_hint(*names: str, stack: str = "") -> str:
     return f"if the console shows maintenance mode too, run `{command}`"
 
 
-GUIDE = "docs/reference/errors.md#a-failed-installation"
+GUIDE = "docs/how-to/troubleshooting.md#a-failed-installation"
 SILENT_HINT = f"check its console: the machine halts if the installer failed after partitioning the disk ({GUIDE})"
 LEAVES_MAINTENANCE = 10.0
 """Seconds for which a machine may still answer in maintenance mode after it has accepted a config."""

@@ -19,7 +19,7 @@ from talos_stacks.machinery.releases.versions import ImageRef
 
 LATER_CHANGES_HINT = (
     "other changes in the files reach the nodes only after an upgrade; if it needs one of them, run `up` without the"
-    " upgrade first (docs/reference/upgrades.md#changes-that-an-upgrade-needs)"
+    " upgrade first (docs/how-to/upgrade.md#changes-that-an-upgrade-needs)"
 )
 INSTALLER = "installer"
 _REPAIRS = {

@@ -1,1 +1,1 @@
-"""Compare a machine config with a machine: whether it fits the hardware, and whether it took effect. See ADR 62."""
+"""Compare a machine config with a machine: whether it fits the hardware, and whether it took effect."""

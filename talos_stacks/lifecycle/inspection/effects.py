@@ -20,7 +20,7 @@ from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import Configuration
 from talos_stacks.topology import Node, Topology
 
-_VOLUME_HINT = "see docs/reference/errors.md#a-failed-volume"
+_VOLUME_HINT = "see docs/how-to/troubleshooting.md#a-failed-volume"
 
 
 @dataclass(frozen=True)

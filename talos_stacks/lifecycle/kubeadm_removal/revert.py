@@ -28,7 +28,7 @@ from talos_stacks.platforms.clients import UntrustedError, platform_client
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import KubeadmNode, Topology
 
-_REJOIN = "to go back, reinstall the machine and join it again (docs/reference/kubeadm-migration.md#go-back)"
+_REJOIN = "to go back, reinstall the machine and join it again (docs/how-to/migrate-from-kubeadm.md#go-back)"
 _RETRY = "then run `talos-stacks recover`"
 
 

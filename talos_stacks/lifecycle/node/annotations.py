@@ -1,4 +1,4 @@
-"""The Node annotations that record our own cordon, and an unfinished upgrade, command or check. See ADR 30."""
+"""The Node annotations that record our own cordon, and an unfinished upgrade, command or check."""
 
 import json
 import time

@@ -24,7 +24,7 @@ from talos_stacks.lifecycle.node.spec import NodeTask
 async def quorum_lock(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> AsyncIterator[None]:
     """Hold the cluster's lock, from before the quorum check until other checks can see the node going down.
 
-    It stops the program and its provider from each taking down a control plane. See ADR 33. Raises NotReady.
+    It stops the program and its provider from each taking down a control plane. Raises NotReady.
     """
     lock = cluster_lock(credentials)
 

@@ -43,7 +43,7 @@ from talos_stacks.machinery.releases.versions import parse_tag
 _READY_BACKOFF = replace(FAST_BACKOFF, longest=0.1)
 """The next node waits for this one, and a poll only reads one small resource."""
 _REVERT_HINT = "revert the change and run `talos-stacks up`, which rolls the node back"
-_REPAIR_HINT = "Talos is installed only on a ready node, so repair it first (docs/reference/upgrades.md#rollbacks)"
+_REPAIR_HINT = "Talos is installed only on a ready node, so repair it first (docs/how-to/upgrade.md#roll-back-talos)"
 
 
 class Observer:

@@ -1,4 +1,4 @@
-"""Bring the state up to date with what an unfinished update, or anything else, has done to the nodes (ADR 69).
+"""Bring the state up to date with what an unfinished update, or anything else, has done to the nodes.
 
 The result exists only in memory. The change rules, the plan and ``status`` compare the files with it as with any state,
 so undoing that update is an ordinary change.

@@ -1,4 +1,4 @@
-"""Decide what an update stores before it changes a node, and whether it has finished (ADR 69)."""
+"""Decide what an update stores before it changes a node, and whether it has finished."""
 
 from collections.abc import Collection, Mapping, Set
 from dataclasses import replace

@@ -144,7 +144,7 @@ def check_firmware(final: FinalConfig) -> Iterator[Finding]:
         message = "makes servers that do not boot on most clouds, whose firmware trusts only Microsoft's keys"
         hint = (
             "remove it, or waive this check if the cloud's operator confirms that the firmware has the image's key or"
-            " no keys (docs/reference/openstack.md#secure-boot)"
+            " no keys (docs/how-to/openstack.md#secure-boot)"
         )
         finding = Finding.at(("images", node.image, "secureBoot"), True, message, hint)
         yield replace(finding, location=replace(finding.location, nodes=(node.name,)), check=SECURE_BOOT_FIRMWARE)

@@ -16,7 +16,7 @@ from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint, is_cni_c
 from talos_stacks.machineconfig.pod_network import FLANNEL, KUBE_PROXY, cilium_part, network_parts
 from talos_stacks.topology import Topology
 
-MANUAL = "docs/reference/networking.md#cilium"
+MANUAL = "docs/how-to/networking.md#cilium"
 _HOST_DNS = ("machine", "features", "hostDNS")
 PORTS, POD_NETWORK, DNS = "cilium-ports", "cilium-pod-network", "cilium-dns"
 _SECOND_CNI_MANUAL = "docs/reference/changes.md#changes-of-the-pod-network"

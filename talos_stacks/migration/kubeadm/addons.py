@@ -114,7 +114,7 @@ _NULLABLE = frozenset(
     )
 )
 """Fields whose default is null, so that zero is an explicit setting."""
-LONGHORN_GUIDE = "docs/reference/kubeadm-migration.md#longhorn"
+LONGHORN_GUIDE = "docs/how-to/migrate-from-kubeadm.md#longhorn"
 _EXTENSIONS = f"the extensions {join_names(LONGHORN_EXTENSIONS)}"
 _VOLUME = "a data volume for its replicas"
 

@@ -151,7 +151,7 @@ def _endpoint_hint(existing: SourceCluster) -> str:
     if existing.configuration.is_from_kubespray:
         return (
             "put a load balancer or VIP in front of the API servers, set it as Kubespray's loadbalancer_apiserver, and"
-            " run upgrade-cluster.yml (docs/reference/kubeadm-migration.md#kubespray)"
+            " run upgrade-cluster.yml (docs/how-to/migrate-from-kubeadm.md#kubespray)"
         )
     return "set it to a load balancer or DNS name, then renew the certificates and kubeconfigs"
 

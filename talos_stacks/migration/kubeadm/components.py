@@ -28,7 +28,7 @@ _SYSTEM_CAS = ("/usr/share/ca-certificates", "/etc/pki/tls", "/etc/pki/ca-trust"
 _MOUNT_HINT = "add and mount the file in your own patch (machine.files, under /var), then waive this"
 _FLAG_FILE_HINT = (
     "add the file, its mount and this flag in your own patch"
-    " (docs/reference/kubeadm-migration.md#files-that-flags-name), then waive this"
+    " (docs/how-to/migrate-from-kubeadm.md#files-that-flags-name), then waive this"
 )
 
 

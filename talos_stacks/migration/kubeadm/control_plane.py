@@ -43,7 +43,7 @@ _FLEX_DEFAULT = "/usr/libexec/kubernetes/kubelet-plugins/volume/exec"
 _SCHEDULER_FIELDS_SET_BY_TALOS = frozenset({"apiVersion", "kind", "clientConnection"})
 _STACKING_HINT = (
     "take a snapshot, then turn one member at a time into kubeadm's static pod, with the same CA and data"
-    " (docs/reference/kubeadm-migration.md#etcd-under-systemd)"
+    " (docs/how-to/migrate-from-kubeadm.md#etcd-under-systemd)"
 )
 
 

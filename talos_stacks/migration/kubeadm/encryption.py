@@ -26,7 +26,7 @@ _WILDCARDS = frozenset(("*.", "*.*"))
 """The wildcards that cover Secrets."""
 _KMS = "kms"
 _RESTART = "on every control plane node, one at a time, and restart its API server"
-_MANUAL = "docs/reference/kubeadm-migration.md#encrypted-clusters"
+_MANUAL = "docs/how-to/migrate-from-kubeadm.md#encrypted-clusters"
 _KUBESPRAY_FILE = "/secrets_encryption.yaml"
 _SECRETBOX_PATH = ("cluster", "secretboxEncryptionSecret")
 _REASON = "the kubeadm API servers can decrypt Secrets only with their own keys"

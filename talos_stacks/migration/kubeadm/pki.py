@@ -78,7 +78,7 @@ def _missing_files(files: Mapping[str, str]) -> Iterator[Finding]:
     for name in FILES:
         hint = "copy it from /etc/kubernetes/pki on a control plane node"
         if name.startswith("etcd/"):
-            hint += "; Talos cannot join an external etcd (docs/reference/kubeadm-migration.md#etcd-under-systemd)"
+            hint += "; Talos cannot join an external etcd (docs/how-to/migrate-from-kubeadm.md#etcd-under-systemd)"
         elif name.endswith("ca.key"):
             hint += " or from your external CA, because Talos signs certificates itself"
         if name not in files:

@@ -41,7 +41,7 @@ class SourceCluster:
                     message = f"{version} is {name}, which Talos nodes cannot join"
                     hint = (
                         "create a new cluster and move the workloads to it"
-                        " (docs/reference/kubeadm-migration.md#k3s-and-rke2)"
+                        " (docs/how-to/migrate-from-kubeadm.md#k3s-and-rke2)"
                     )
                     raise FindingsError([Finding(node.location(*path), message, hint)])
 

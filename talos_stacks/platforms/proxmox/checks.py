@@ -127,7 +127,7 @@ def taken_id(topology: Topology, node: ProxmoxNode, owner: IdOwner | None, state
         # No update creates a VM before the state has the pool.
         hint = (
             "that VM may be in use, so keep it; for another cluster, set a free vmId, and if this stack has lost"
-            " its state, see docs/how-to/lost-state.md"
+            " its state, see docs/how-to/state.md#the-state-is-lost"
         )
     else:
         hint = (

@@ -1,4 +1,4 @@
-"""Which guest of Proxmox VE is a node's VM (ADR 76).
+"""Which guest of Proxmox VE is a node's VM.
 
 Proxmox VE gives the ID of a deleted VM to the next guest, and the provider knows a VM only by its ID. The program and
 the commands share this rule.
@@ -18,7 +18,7 @@ from talos_stacks.platforms.clients import CHECKED_BY_PROGRAM, ProxmoxLogin, dep
 from talos_stacks.state import StateIndex, StateResource, reveal
 from talos_stacks.state.proxmox import recorded_uuid
 
-MANUAL = "docs/reference/proxmox.md#if-a-node-has-the-wrong-vm"
+MANUAL = "docs/how-to/proxmox.md#if-a-node-has-the-wrong-vm"
 NO_CLIENT = "its provider has no endpoint and API token in the state"
 _CONCURRENCY = 10
 GUARD_VMS = "talos-lifecycle:index:guardVms"

@@ -36,7 +36,7 @@ _PROJECT_FILE = "Pulumi.yaml"
 _DECLARATION = frozenset(("type", "description", "secret", "items"))
 _CLUSTER_HINT = (
     "move the settings to a file such as shared/base.yaml, and name it with `extends` in each stack's cluster; see"
-    " docs/reference/extends.md"
+    " docs/how-to/many-clusters.md#share-their-settings"
 )
 _FOUNDATION_HINT = "move the settings to the stack file; only a cluster can share settings, with `extends`"
 

@@ -56,7 +56,7 @@ OVERLAP = "patches/controlplane/70-corp-overlap.yaml.j2"
             {"apiServer__extraArgs": arguments(oidc_ca_file="/etc/kubernetes/sso.crt")},
             "apiServer.extraArgs.oidc-ca-file: /etc/kubernetes/sso.crt is a host path that does not exist on Talos;"
             " add the file, its mount and this flag in your own patch"
-            " (docs/reference/kubeadm-migration.md#files-that-flags-name), then waive this"
+            " (docs/how-to/migrate-from-kubeadm.md#files-that-flags-name), then waive this"
             " [apiServer.oidc-ca-file]",
         ),
         (

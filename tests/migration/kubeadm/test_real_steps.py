@@ -164,7 +164,7 @@ def test_encryption_steps_keep_everything_readable_on_two_api_servers(tmp_path: 
 
 
 def test_etcd_under_systemd_becomes_a_static_pod_with_its_data(tmp_path: Path) -> None:
-    """The steps are those of docs/reference/kubeadm-migration.md#etcd-under-systemd."""
+    """The steps are those of docs/how-to/migrate-from-kubeadm.md#etcd-under-systemd."""
     (tmp_path / "etc/kubernetes").mkdir(parents=True)
     pki = certificates(SHARED, tmp_path / "etc/kubernetes")
     for file in (*pki.glob("etcd/*"), *pki.glob("apiserver-etcd-client.*")):

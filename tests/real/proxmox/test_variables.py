@@ -12,7 +12,7 @@ from tests.real.proxmox.variables import INAPPLICABLE, OPTIONAL, REQUIRED
 from tests.real.settings import CONTROL_PLANES, WORKER, SettingsError, read_settings
 
 TOKEN = "suite@pve!real=0f6b1c1e-7a52-4d0c-9b1e-3c5d2e8a4f70"
-MANUAL = (ROOT / "docs/maintainers/test-on-real-machines.md").read_text()
+MANUAL = (ROOT / "tests/real/README.md").read_text()
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-# platform.zone: fr-par-1 takes more than its nodes with it if it fails: the public gateway, without which no node reaches the Internet or pulls images, and no port is forwarded; and the load balancer, so clients must use the address of a control plane node; see docs/reference/scaleway.md#lose-a-zone
+# platform.zone: fr-par-1 takes more than its nodes with it if it fails: the public gateway, without which no node reaches the Internet or pulls images, and no port is forwarded; and the load balancer, so clients must use the address of a control plane node; see docs/how-to/scaleway.md#lose-a-zone
 config:
   talos-stacks:cluster:
     name: zones

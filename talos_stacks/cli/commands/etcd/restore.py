@@ -290,7 +290,7 @@ def _remaining_control_planes(context: ClusterContext, lost: Sequence[str]) -> l
     if not remaining:
         raise CliError(
             "no control plane is left to restore to; boot a new machine at the address of one, and remove it from"
-            " --lost (docs/how-to/restore-etcd.md#restore-to-new-machines)"
+            " --lost (docs/how-to/etcd.md#restore-to-new-machines)"
         )
     return remaining
 

@@ -36,7 +36,7 @@ from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
-MANUAL = "docs/how-to/lost-state.md"
+MANUAL = "docs/how-to/state.md#the-state-is-lost"
 
 
 def read_secrets(topology: Topology, roster: Roster, credentials: Credentials) -> Bundle:

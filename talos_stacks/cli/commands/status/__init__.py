@@ -44,7 +44,7 @@ has the reason.
 A note says when the Talos that the nodes run is out of community support. It does not affect the exit
 code. In JSON, `talosSupport` is active, ended or probably-ended (docs/reference/versions.md).
 
-A node with unfinished work has one finding, which ends with the next command (docs/reference/recovery.md).
+A node with unfinished work has one finding, which ends with the next command (docs/how-to/failed-update.md).
 JSON also has that work under `unfinished`.
 
 A note also names each manifest that Argo CD, Flux or Helm has taken over.

@@ -52,7 +52,7 @@ the rest. Without --all, skipping that order is only a warning. See docs/how-to/
 if the state or the stack's files have changed since, so an update that has stopped needs a new plan.
 
 With --stop-after, no further node or stack begins after that time. Nodes that have begun finish, and the next
-`up` continues. Some changes, such as a rotation, run to their end. See docs/reference/up.md.
+`up` continues. Some changes, such as a rotation, run to their end. See docs/how-to/deploy.md.
 
 Other options are passed on to `pulumi up`. Without a terminal, a change needs --yes."""
 _EPILOG = """examples:

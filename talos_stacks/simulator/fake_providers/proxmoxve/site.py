@@ -235,7 +235,7 @@ def _read_description() -> Mapping[str, Any]:
         description = None
     if not isinstance(description, dict):
         raise ProviderError(
-            f"{DESCRIPTION} is {path!r}, which is not a readable site description; see docs/reference/lab.md"
+            f"{DESCRIPTION} is {path!r}, which is not a readable site description; see docs/how-to/rehearse.md"
         )
     return description
 

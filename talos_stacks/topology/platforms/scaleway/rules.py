@@ -101,7 +101,7 @@ def check_zonal_services(topology: Topology) -> Iterator[Finding]:
             effect += ", and workers lose the Kubernetes API because network.discovery is false"
         losses.append(f"the load balancer, so {effect}")
     message = f"takes more than its nodes with it if it fails: {'; and '.join(losses)}"
-    yield Finding.at(("platform", "zone"), settings.zone, message, "see docs/reference/scaleway.md#lose-a-zone")
+    yield Finding.at(("platform", "zone"), settings.zone, message, "see docs/how-to/scaleway.md#lose-a-zone")
 
 
 def check_gateway_ip(topology: Topology) -> Iterator[Finding]:
