@@ -72,7 +72,7 @@ def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run
     assert code == 0 and "the patch files change no machine config" in out
     note, gitlab = sorted(out.partition("left to you:\n")[2].partition("\nupdated to")[0].splitlines())
     assert gitlab.startswith("  if you use GitLab, renew your copy")
-    assert note.startswith("  follow the upgrade notes") and "`talos-stacks preview` shows every change" in out
+    assert note.startswith("  take the upgrade steps") and "`talos-stacks preview` shows every change" in out
     assert configs(project) == before
     run("new", str(tmp_path / "new"), "--empty")
     updated = read_files(project)
@@ -89,10 +89,8 @@ def test_update_from_another_version_names_the_changelog(update: Update, run: Ru
     lock.write_text(json.dumps({**json.loads(lock.read_text()), "version": "0.0.9"}))
     code, out, _ = update("--yes")
     assert code == 0 and json.loads(lock.read_text())["version"] == VERSION
-    changelog = Path(out.partition(f"what changed from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
+    changelog = Path(out.partition(f"upgrade steps from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
     assert not changelog.is_absolute() and (tmp_path / "project" / changelog).read_text().startswith("# Changelog")
-    notes = tmp_path / "project" / out.partition(f"upgrade notes up to {VERSION}: ")[2].splitlines()[0]
-    assert notes.read_text().startswith("# Upgrade notes")
     assert_documented("project-update", out)
 
 

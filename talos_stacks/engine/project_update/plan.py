@@ -163,9 +163,8 @@ def _in_safe_order(
 def _version_notes(project: Path, old: ProjectLock | None, new: ProjectLock) -> list[str]:
     if old and old.version == new.version:
         return []
-    notes = [f"follow the upgrade notes up to {new.version}: docs/reference/changelog.md"]
-    if old:
-        notes.append(f"read what changed from {old.version} to {new.version}: docs/reference/changelog.md")
+    since = f"from {old.version}" if old else "up"
+    notes = [f"take the upgrade steps {since} to {new.version}: docs/reference/changelog.md"]
     labs = [name for name in stack_names(project) if is_lab_running(StackRef(name, project / f"Pulumi.{name}.yaml"))]
     if labs:
         notes.append(
