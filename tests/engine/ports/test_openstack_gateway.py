@@ -161,7 +161,7 @@ def test_rebuild_asks_for_the_network_before_it_needs_the_forwards(
     monkeypatch.setattr(rebuild, "read_talosconfig", Mock())
     monkeypatch.setattr(rebuild, "load_topology", lambda _: load(cluster(mode)))
     with pytest.raises(CliError, match=r"platform.network: is missing.*`openstack network show small`"):
-        rebuild.rebuild(Mock(deployment=dict), Mock())
+        rebuild.rebuild(Mock(deployment=dict), Mock(), Mock(), force=False)
 
 
 async def test_setting_open_to_false_closes_the_forwards(project: Project) -> None:
