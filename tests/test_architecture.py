@@ -119,7 +119,7 @@ def test_one_function_builds_every_platform_client():
     builders = [path for path, names in users.items() if any(map(clients.fullmatch, names))]
     assert builders == [ROOT / "talos_stacks/platforms/clients.py"]
     unchecked = [path for path, names in users.items() if "talos_stacks.platforms.clients.CHECKED_BY_PROGRAM" in names]
-    in_provider = ("platforms/proxmox/guests.py", "lifecycle/kubeadm_removal/run.py")
+    in_provider = ("lifecycle/kubeadm_removal/run.py", "platforms/proxmox/guests.py")
     assert sorted(unchecked) == [ROOT / "talos_stacks" / path for path in in_provider]
 
 

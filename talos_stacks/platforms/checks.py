@@ -82,13 +82,17 @@ async def run_checks(checks: Checks, api_error: type[Exception]) -> list[Finding
 
 def _merge_locations(findings: Iterable[Finding]) -> Iterator[Finding]:
     """Yield each finding once, with the stack file keys that it applies to at the start of its message."""
-    locations: dict[Finding, list[str]] = {}
+    locations: dict[Finding, list[Location]] = {}
     for finding in findings:
         keys = locations.setdefault(replace(finding, location=Location()), [])
-        if finding.location.path and str(finding.location) not in keys:
-            keys.append(str(finding.location))
+        if finding.location.path and finding.location not in keys:
+            keys.append(finding.location)
     for finding, keys in locations.items():
-        yield replace(finding, message=f"{join_names(keys, limit=3)}: {finding.message}") if keys else finding
+        yield (
+            replace(finding, message=f"{join_names([*map(str, keys)], limit=3)}: {finding.message}")
+            if keys
+            else finding
+        )
 
 
 def choose_from(name: str, known: Iterable[str]) -> str:

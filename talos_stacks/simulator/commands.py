@@ -129,7 +129,7 @@ def _run(lab: Selection, command: Sequence[str]) -> int:
         _start(lab)
     with current_credentials(run), hints_for_lab(run.stack, lab.project):
         code = execute(run, command)
-    is_recovery = re.search(r"talos-stacks recover\b", " ".join(command))
+    is_recovery = re.search(r"talos-stacks\srecover\b", " ".join(command))
     # A failed `recover` has said itself what to do next.
     if code and not is_recovery and bringup.was_killed(run):
         print_progress(bringup.recovery_hint(run))

@@ -28,7 +28,6 @@ RAW_OUTPUT = {
     "talos_stacks/clients/talos/proto/__main__.py": "A generator for developers",
     "talos_stacks/engine/plugin/process.py": "The port of the plugin protocol",
     "talos_stacks/project/install_packages.py": "An error of pip",
-    "talos_stacks/engine/command.py": "Help",
     "talos_stacks/core/console/entrypoint.py": "Errors of the operating system, and internal ones",
     "talos_stacks/engine/tools/language_host.py": "The port of the plugin protocol",
     "talos_stacks/engine/tools/build.py": "The build of a tool",

@@ -27,9 +27,9 @@ print("unexpected:", len(signal.sigpending()), file=sys.stderr)
 """Takes one signal for each line of input. Like the real one, it can exit with 0 after a cancellation."""
 COMMAND = """
 import os, sys
-from talos_stacks.engine import launcher, signals
+from talos_stacks.engine import launcher
 from talos_stacks.core.console import entrypoint
-signals._WITNESS_SECONDS, signals._ECHO_SECONDS = float(sys.argv[2]), 600
+launcher._WITNESS_SECONDS, launcher._ECHO_SECONDS = float(sys.argv[2]), 600
 
 def command():
     launch = launcher.Launch([sys.executable, "-c", sys.argv[1]], os.environ)
@@ -68,7 +68,8 @@ def test_signal_that_make_passes_on_does_not_abandon_the_running_steps(monkeypat
     sent = []
     forwarder = launcher.Forwarder(lambda _: None)
     monkeypatch.setattr(launcher, "_ECHO_SECONDS", 600)
-    monkeypatch.setattr(forwarder, "_has_reached_children", iter([True, False]).__next__)
+    reached = iter([True, False])
+    monkeypatch.setattr(forwarder, "_has_reached_children", lambda _: next(reached))
     forwarder.attach(sent.append)
     forwarder.handle(signal.SIGTERM, None)
     forwarder.handle(signal.SIGTERM, None)

@@ -15,7 +15,7 @@ import sys
 sys.path.insert(0, {str(ROOT)!r})
 import asyncio, os, signal
 import psutil, pulumi
-from talos_stacks import progress
+from talos_stacks.core import progress
 from talos_stacks.components.rollout.context import log_progress
 from talos_stacks.components.runtime.messages import warn_when_interrupted
 from talos_stacks.components.runtime.sdk import run_blocking

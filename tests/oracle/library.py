@@ -15,7 +15,7 @@ import pytest
 
 from talos_stacks.engine.tools import ToolError
 from talos_stacks.engine.tools import cache_folder as built_programs
-from talos_stacks.engine.tools.build import BuildPlan, build
+from talos_stacks.engine.tools.build import BuildPlan, build_program
 from talos_stacks.machinery.releases.compatibility import LIBRARIES
 from tests.refused_modules import REASON, is_refused
 
@@ -44,7 +44,7 @@ def program(release: str) -> Path:
         plan = BuildPlan(
             source, ".", binary, "", "a minute", f"the wrapper for Talos's library {release} is not built yet"
         )
-        build(plan, lambda line: print(line, file=sys.stderr))  # noqa: T201
+        build_program(plan, lambda line: print(line, file=sys.stderr))  # noqa: T201
     return binary
 
 

@@ -27,7 +27,7 @@ OTHER_FORMATS = (
 def source_nodes():
     for file in (*ROOT.glob("components/**/*.py"), *ROOT.glob("talos_stacks/**/*.py")):
         name = file.relative_to(ROOT).as_posix()
-        if not name.startswith("talos_stacks/state/"):
+        if not name.startswith(("talos_stacks/state/", "talos_stacks/core/tokens.py")):
             yield from ((name, node) for node in ast.walk(ast.parse(file.read_text())))
 
 

@@ -18,7 +18,7 @@ from pathlib import Path
 from talos_stacks.core.environment import user_cache
 from talos_stacks.engine.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch
 from talos_stacks.engine.tools import sources
-from talos_stacks.engine.tools.build import BuildPlan, ToolError, build
+from talos_stacks.engine.tools.build import BuildPlan, ToolError, build_program
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, FALLBACK_VARIABLE, PIN_VARIABLE, Release
 
 __all__ = ["HELM", "PULUMI", "Tool", "ToolError", "ensure_tool"]
@@ -147,7 +147,8 @@ def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
             if sources.download_host():
                 report(f"==> cannot download {tool.name}: {error}")
     linker = tool.linker_flags.format(version=tool.version)
-    build(BuildPlan(tool.folder, tool.package, _build_path(tool), linker, tool.build_time, problem, page), report)
+    plan = BuildPlan(tool.folder, tool.package, _build_path(tool), linker, tool.build_time, problem, page)
+    build_program(plan, report)
     return _build_path(tool)
 
 

@@ -126,7 +126,7 @@ class BuildPlan:
     """Where users can get the program instead."""
 
 
-def build(plan: BuildPlan, report: Callable[[str], None]) -> None:
+def build_program(plan: BuildPlan, report: Callable[[str], None]) -> None:
     """Build a program. The binary appears atomically. Raises ToolError."""
     program = plan.program
     program.parent.mkdir(parents=True, exist_ok=True)

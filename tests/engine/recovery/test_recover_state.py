@@ -8,8 +8,7 @@ import pytest
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
-from talos_stacks.engine import recovery
-from talos_stacks.engine.recovery import run
+from talos_stacks.engine.recovery import recover, run
 from talos_stacks.state.update_records import WRITTEN_BY
 from tests.cli.memory_pulumi import CORRUPT, MISSING, ROOT
 from tests.network import mock_http
@@ -43,7 +42,7 @@ def pulumi(fake_backend):
 )
 def test_backup_replaces_a_readable_state_only_if_it_is_named(pulumi, state, restore, expected):
     pulumi.state = state
-    actions = recovery(pulumi.stack, force=False, restore=restore)
+    actions = recover(pulumi.stack, force=False, restore=restore)
     assert (pulumi.state, len(actions)) == (expected, state != expected)
 
 
@@ -60,7 +59,7 @@ def test_backup_replaces_a_readable_state_only_if_it_is_named(pulumi, state, res
 def test_state_stays_without_a_valid_request_or_if_a_newer_release_wrote_it(pulumi, state, restore, fact):
     pulumi.state = state
     with pytest.raises(PulumiError, match=fact):
-        recovery(pulumi.stack, force=True, restore=restore)
+        recover(pulumi.stack, force=True, restore=restore)
     assert pulumi.changes == []
 
 
@@ -70,7 +69,7 @@ def test_stack_without_a_backup_is_not_created(fake_backend, is_cloud):
     if is_cloud:
         fake_backend.url = CLOUD
     with pytest.raises(PulumiError, match="--talosconfig") as raised:
-        recovery(fake_backend.stack, force=True, restore="yes")
+        recover(fake_backend.stack, force=True, restore="yes")
     assert (fake_backend.changes, "stack history" in str(raised.value)) == ([], is_cloud)
 
 
@@ -79,15 +78,15 @@ def test_stack_of_another_organization_is_not_called_lost(pulumi):
     pulumi.url = CLOUD
     pulumi.other_stacks = ["team/own/trial"]
     with pytest.raises(PulumiError, match="--stack team/trial"):
-        recovery(pulumi.stack, force=True, restore="yes")
+        recover(pulumi.stack, force=True, restore="yes")
     assert pulumi.changes == []
 
 
 def test_backups_of_an_empty_state_are_named_but_not_restored(fake_backend):
     fake_backend.state = {}
-    assert recovery(fake_backend.stack, force=False) == []
+    assert recover(fake_backend.stack, force=False) == []
     fake_backend.back_up(CURRENT, LATER)
-    (hint,) = recovery(fake_backend.stack, force=False, restore="yes")
+    (hint,) = recover(fake_backend.stack, force=False, restore="yes")
     assert f"--restore {LATER}" in hint and "import" not in fake_backend.changes
 
 
@@ -118,7 +117,7 @@ def test_leftover_entry_is_removed_only_after_a_copy(pulumi, marks, tmp_path):
 )
 def test_only_a_creation_that_cannot_be_repeated_may_leave_an_orphan(pulumi, operation, type_token, may_be_orphan):
     pulumi.state["pending_operations"] = [{"type": operation, "resource": entry(type_token)}]
-    cleared, *advice = recovery(pulumi.stack, force=False)
+    cleared, *advice = recover(pulumi.stack, force=False)
     assert type_token in cleared and len(advice) == may_be_orphan
     assert all(type_token.rpartition(":")[2] in line for line in advice)
 

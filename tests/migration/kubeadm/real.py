@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.engine.tools import ToolError, cache_folder
-from talos_stacks.engine.tools.build import BuildPlan, build
+from talos_stacks.engine.tools.build import BuildPlan, build_program
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools import kubernetes
 
@@ -40,7 +40,9 @@ def program(pins: Path) -> Path:
     tool = cache_folder() / f"kubernetes-{match[1]}" / "kubeadm"
     if not tool.exists():
         linker = f"-s -w -X k8s.io/component-base/version.gitVersion=v{match[1]}"
-        build(BuildPlan(pins, PACKAGE, tool, linker, "two minutes", "it is built here"), lambda line: print(line))  # noqa: T201
+        build_program(
+            BuildPlan(pins, PACKAGE, tool, linker, "two minutes", "it is built here"), lambda line: print(line)
+        )  # noqa: T201
     return tool
 
 

@@ -11,7 +11,7 @@ from functools import lru_cache
 from pathlib import Path
 
 from talos_stacks.engine.tools import cache_folder, release_folders, version_output
-from talos_stacks.engine.tools.build import BuildPlan, ToolError, build
+from talos_stacks.engine.tools.build import BuildPlan, ToolError, build_program
 from talos_stacks.machinery.releases.versions import Contract, Version, read_version
 
 PROGRAMS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
@@ -55,7 +55,7 @@ def ensure_programs(minor: Contract, report: Callable[[str], None], *extra: str)
         if not (folder / name).exists():
             package = f"k8s.io/kubernetes/cmd/{name}"
             reason = f"no folder on PATH has {', '.join((*PROGRAMS, *extra))} of Kubernetes {minor}"
-            build(BuildPlan(_folder(minor), package, folder / name, linker, "three minutes", reason), report)
+            build_program(BuildPlan(_folder(minor), package, folder / name, linker, "three minutes", reason), report)
     return folder
 
 
