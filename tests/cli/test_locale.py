@@ -14,7 +14,7 @@ LOCALES = {
 }
 COMMAND = """
 import sys
-from talos_stacks.cli.output import terminal
+from talos_stacks.core.console import terminal
 from talos_stacks.core.console import entrypoint
 
 def command():

@@ -83,9 +83,9 @@ def test_plan_that_the_default_branch_has_left_behind_is_not_applied(
     if service == "gitlab":
         git(clone, "checkout", "--quiet", planned)
     Path("approval.py").write_text(
-        "import sys\nfrom talos_stacks.cli.commands.approval import workflow_run\n"
+        "import sys\nfrom talos_stacks.engine import approval\n"
         "from talos_stacks.cli.main import main\n"
-        "from unittest.mock import ANY\nworkflow_run.digest_states = lambda _: ANY\nsys.exit(main(sys.argv[1:]))"
+        "from unittest.mock import ANY\napproval.digest_states = lambda _: ANY\nsys.exit(main(sys.argv[1:]))"
     )
     stub_command(f'approval) exec {sys.executable} approval.py "$@" --stack prod --project . ;; up) touch applied ;;')
     origin = {"workflow_id": 1, "event": "push", "head_branch": "main", "head_sha": planned}

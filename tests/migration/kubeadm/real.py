@@ -40,9 +40,7 @@ def program(pins: Path) -> Path:
     tool = cache_folder() / f"kubernetes-{match[1]}" / "kubeadm"
     if not tool.exists():
         linker = f"-s -w -X k8s.io/component-base/version.gitVersion=v{match[1]}"
-        build_program(
-            BuildPlan(pins, PACKAGE, tool, linker, "two minutes", "it is built here"), lambda line: print(line)
-        )  # noqa: T201
+        build_program(BuildPlan(pins, PACKAGE, tool, linker, "two minutes", "it is built here"), print)
     return tool
 
 

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 SEALED = """
 import sys
 from pathlib import Path
-from talos_stacks.simulator import namespace
+from talos_stacks.simulator.networking import namespace
 namespace.isolate({Path("/etc/hosts"): Path(sys.argv[1])})
 print("sealed", flush=True)
 sys.stdin.read()
