@@ -57,7 +57,8 @@ def generate() -> str:
     for name in names:
         references = re.findall(r'"#/\$defs/(\w+)"', json.dumps(definitions[name]))
         names += [reference for reference in dict.fromkeys(references) if reference not in names]
-    bases, inherits = [], {}
+    bases = []
+    inherits: dict[str, str] = {}
     for base, (members, description) in _BASES.items():
         common = _extract_common_keys([definitions[name] for name in members])
         bases.append(_class(base, {**common, "description": description}))

@@ -163,8 +163,9 @@ def _mask_problems(
 
 def _networks(final: FinalConfig) -> dict[int, IPv4Network | IPv6Network]:
     networks: dict[int, IPv4Network | IPv6Network] = {}
-    for network in filter(None, map(parse_network, final.find(*_PODS) or ())):
-        networks.setdefault(network.version, network)
+    for subnet in final.find(*_PODS) or ():
+        if network := parse_network(subnet):
+            networks.setdefault(network.version, network)
     return networks
 
 

@@ -85,7 +85,7 @@ def _type(hint: Any, secrets: NestedSecrets) -> Type:
             return ListOf(_type(arguments[0], secrets))
         if origin is collections.abc.Mapping:
             return MapOf(_type(arguments[1], secrets))
-        if inspect.isclass(candidate):
+        if isinstance(candidate, type):
             return _object(candidate, secrets)
     raise TypeError(f"unsupported annotation in the generated SDK: {hint}")
 
