@@ -9,7 +9,6 @@ config:
       talos: v1.14.9 # change this to upgrade Talos
       kubernetes: v1.36.8
       contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
-    secrets: { generate: true }
     network:
       nodes: 192.168.1.0/24
       gateway: 192.168.1.1
@@ -33,9 +32,9 @@ config:
       endpoint: https://pve.example.internal:8006
       host: pve
       datastore: local-lvm
-      pciMappings: [gpu0] # create it in Proxmox under Datacenter > Resource Mappings
     # Memory is in MiB. The VM ID defaults to the last octet of the address; set vmId to override it.
     nodes:
       - { name: talos-controlplane-01, role: controlplane, address: 192.168.1.121, cores: 4, memory: 8192 }
       - { name: talos-worker-01, role: worker, address: 192.168.1.122, cores: 4, memory: 8192 }
+      # Create the mapping gpu0 in Proxmox under Datacenter > Resource Mappings.
       - { name: talos-gpu-01, role: worker, address: 192.168.1.123, cores: 8, memory: 12288, image: gpu, pci: [{ mapping: gpu0 }] }

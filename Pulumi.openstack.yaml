@@ -9,7 +9,6 @@ config:
       talos: v1.14.9 # change this to upgrade Talos
       kubernetes: v1.36.8
       contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
-    secrets: { generate: true }
     network:
       nodes: 10.20.0.0/24
       gateway: 10.20.0.1

@@ -8,7 +8,6 @@ config:
       talos: v1.14.9 # change this to upgrade Talos
       kubernetes: v1.36.8
       contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
-    secrets: { generate: true }
     # A layer-2 VIP cannot cross a router, so this name resolves to load balancers in front of the API.
     endpoint: https://k8s.prod.example.internal:6443
     network:

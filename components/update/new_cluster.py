@@ -88,7 +88,7 @@ def _servers(topology: Topology) -> list[_Server]:
     servers = [_Server(("network", "vip"), str(vip), str(vip), KUBERNETES_API_PORT) for vip in vips]
     if endpoint.address in vips and endpoint.port == KUBERNETES_API_PORT:
         return servers
-    if topology.endpoint_given:
+    if topology.endpoint_given or topology.api_server.load_balancers:
         return [*servers, _Server(("endpoint",), endpoint.url, endpoint.host, endpoint.port)]
     path = (*topology.place_of(topology.controlplanes[0]), "address")
     return [_Server(path, endpoint.host, endpoint.host, endpoint.port)]

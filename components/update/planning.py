@@ -54,7 +54,7 @@ def _announce_unknown(unknown: UnknownValues, secrets: Sequence[str]) -> None:
             f" `talos-stacks preview --stack {stack} --plans DIR`, or update without a plan"
         )
     checks = [check for kind in unknown.paths.values() for check in _CHECKS.get(kind, ())]
-    if ("endpoint",) in unknown.paths or ("network", "vip") in unknown.paths:
+    if not unknown.paths.keys().isdisjoint([("endpoint",), ("network", "vip"), ("apiServer", "loadBalancers", 0)]):
         checks.append("another cluster at the endpoint")
     checks.append("the machine configs with these values")
     pulumi.log.info(

@@ -20,7 +20,7 @@ _TALOS_ENDPOINT_HINT = (
 _ADDRESS_HINT = "remove it: the address key sets a node's address, for both the machine and its config"
 _CREDENTIALS_HINT = "remove it: secrets belong in the encrypted stack config (talos-stacks pulumi config set --secret)"
 _PCI_HINT = (
-    "use pci: [{ mapping: gpu0 }] with a resource mapping from platform.pciMappings: Proxmox accepts raw PCI "
+    "use pci: [{ mapping: gpu0 }] with the name of a resource mapping: Proxmox accepts raw PCI "
     "addresses only with the root password, not with an API token"
 )
 _IMAGE_HINT = "remove it: images are downloaded from imageFactory by schematic, in platform.imageFormat (never .xz)"

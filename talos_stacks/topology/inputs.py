@@ -857,7 +857,7 @@ class PciDeviceArgs:
     """A host PCI device to pass through to the VM."""
 
     mapping: str
-    """The name of the device's resource mapping, which must be listed in `platform.pciMappings`."""
+    """The name of the device's resource mapping in Proxmox VE, under Datacenter > Resource Mappings."""
     device: (
         Literal[
             "hostpci0",
@@ -1024,7 +1024,7 @@ class ProxmoxSettingsArgs:
     """Give each VM the SMBIOS serial number `h=NAME;i=VMID`, from which the Proxmox CSI driver learns the VM's ID.
     False removes the serial number, and without the key a VM keeps its own. A node can override it."""
     pci_mappings: Sequence[str] | None = field(default=None, metadata={"key": "pciMappings"})
-    """The existing PCI resource mappings in the Proxmox cluster that nodes may use."""
+    """The only PCI resource mappings that nodes may use. If omitted, they may use any that Proxmox VE has."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1304,8 +1304,8 @@ class TopologyArgs:
     """The cluster ran before this stack, so the checks accept settings that work but that a new cluster should not
     have. `talos-stacks import` and `kubeadm transcribe` write this key, and `secrets.importFrom` implies it."""
     endpoint: Input[str] | None = None
-    """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the
-    only control plane node."""
+    """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP, on the only address in
+    `apiServer.loadBalancers`, or else on the only control plane node."""
     network: ClusterNetworkArgs
     """The node, pod and service networks, the VIP, the CNI, and the DNS, NTP, proxy and mirror settings."""
     api_server: ApiServerArgs | None = field(default=None, metadata={"key": "apiServer"})

@@ -106,8 +106,8 @@ class Topology(Model):
     endpoint_given: Annotated[EndpointValue | None, replace(ADDRESS, values=_endpoint_addresses)] = Field(
         default=None, alias="endpoint"
     )
-    """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP or, without one, on the only
-    control plane node."""
+    """The URL of the Kubernetes API, including the port. Defaults to port 6443 on the VIP, on the only address in
+    `apiServer.loadBalancers`, or else on the only control plane node."""
     network: ClusterNetwork
     """The node, pod and service networks, the VIP, the CNI, and the DNS, NTP, proxy and mirror settings."""
     api_server: ApiServer = ApiServer()
@@ -322,7 +322,8 @@ class Topology(Model):
         """The Kubernetes API endpoint."""
         if self.endpoint_given:
             return self.endpoint_given
-        return Endpoint(str(self.network.vip or self.controlplanes[0].address), KUBERNETES_API_PORT)
+        balancer = next(iter(self.api_server.load_balancers), None)
+        return Endpoint(str(self.network.vip or balancer or self.controlplanes[0].address), KUBERNETES_API_PORT)
 
     @property
     def unexplained_endpoint(self) -> IPv4Address | IPv6Address | None:

@@ -196,9 +196,13 @@ def edit(checkout: Path, old: str, new: str) -> None:
     file.write_text(file.read_text().replace(old, new, 1))
 
 
+def import_from(checkout: Path, source: str) -> None:
+    edit(checkout, "    network:\n", f"    secrets: {{ importFrom: {source} }}\n    network:\n")
+
+
 def test_json_lists_all_nodes_and_includes_warnings(checkout: Path, run: Run) -> None:
     (checkout / "patches/all/70-label.yaml").write_text(document("KubeNodeConfig", labels={"bad key!": ""}))
-    edit(checkout, "generate: true", "importFrom: secrets.yaml")
+    import_from(checkout, "secrets.yaml")
     code, out, err = run("check", "--output", "json")
     (finding,) = json.loads(out)["findings"]
     assert finding["nodes"] == [
@@ -250,7 +254,7 @@ def test_unused_keys_are_reported_except_for_other_projects(checkout: Path, run:
 
 
 def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run) -> None:
-    edit(checkout, "generate: true", "importFrom: secrets.yaml")
+    import_from(checkout, "secrets.yaml")
     code, _, err = run("check")
     assert code == 0
     assert err == (
@@ -274,7 +278,7 @@ def test_secrets_file_to_import_is_validated_if_present(checkout: Path, run: Run
 
 
 def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
-    edit(checkout, "generate: true", "importFrom: pki")
+    import_from(checkout, "pki")
     write(files := pki(), checkout / "pki")
     assert run("check")[::2] == (0, "")
     write({"ca.key": files["etcd/ca.key"], "sa.key": ""}, checkout / "pki")
@@ -319,7 +323,7 @@ def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, ru
 
 
 def test_import_from_stack_secret_needs_no_file(checkout: Path, run: Run) -> None:
-    edit(checkout, "generate: true", "importFrom: machineSecrets")
+    import_from(checkout, "machineSecrets")
     assert run("check") == (
         0,
         "lab: no findings, 1 warning\n",

@@ -15,7 +15,7 @@ def cluster():
     """The example homelab, with the last contract that has v1alpha1 fields, which most other tools write."""
     cluster = yaml.safe_load((ROOT / "Pulumi.homelab.yaml").read_text())["config"][CLUSTER_KEY]
     cluster["versions"]["contract"] = "v1.13"
-    del cluster["nodes"][2], cluster["images"]["gpu"], cluster["manifests"], cluster["platform"]["pciMappings"]
+    del cluster["nodes"][2], cluster["images"]["gpu"], cluster["manifests"]
     return cluster
 
 

@@ -199,7 +199,7 @@ def test_secrets_are_rewritten_once_when_all_control_planes_have_the_key(cluster
 def test_import_sources_are_listed_for_removal(cluster: Cluster, run: Run) -> None:
     checkout = cluster.fake_nodes.checkout
     file = checkout / "Pulumi.lab.yaml"
-    file.write_text(file.read_text().replace("{ generate: true }", "{ importFrom: secrets.yaml }"))
+    file.write_text(file.read_text().replace("    network:", "    secrets: { importFrom: secrets.yaml }\n    network:"))
     (checkout / "secrets.yaml").write_text("hunter2")
     cluster.update_state(config={"machineSecrets": "hunter2", "registryPassword": "hunter2"})
     code, out, _ = run("kubeadm", "finish", "--stack", "lab")

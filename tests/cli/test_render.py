@@ -271,7 +271,7 @@ def test_show_secrets_uses_the_imported_secrets_before_the_first_update(run, che
     assert "has no machine secrets yet" in run("render", "--stack", "lab", "--show-secrets")[2]
     (checkout / "secrets.yaml").write_text(write_secrets_yaml(bundle))
     file = checkout / "Pulumi.lab.yaml"
-    file.write_text(file.read_text().replace("generate: true", "importFrom: secrets.yaml"))
+    file.write_text(file.read_text().replace("    network:", "    secrets: { importFrom: secrets.yaml }\n    network:"))
     assert run("render", "--stack", "lab", "--show-secrets")[0] == 0
     assert bundle.trustd_token in (checkout / "out/lab/lab-worker-01/final.yaml").read_text()
     assert "has not taken over its cluster yet" in run("status", "--stack", "lab")[2]

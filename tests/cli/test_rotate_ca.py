@@ -133,8 +133,8 @@ def test_counter_is_incremented_only_after_the_last_rotation_completes(
     export, _ = state_of(generate_secrets("v1.6"), generated=1, done=1)
     write_state(fake_pulumi, export)
     file = checkout / "Pulumi.lab.yaml"
-    rotations = f"{{ generate: true, rotations: {{ talos: {counter} }} }}"
-    file.write_text(file.read_text().replace("{ generate: true }", rotations))
+    rotations = f"    secrets: {{ generate: true, rotations: {{ talos: {counter} }} }}\n    network:"
+    file.write_text(file.read_text().replace("    network:", rotations))
     assert main(["rotate-ca", "talos", "--stack", "lab", "--yes"]) == 0
     output = capsys.readouterr().err
     assert ("set secrets.rotations.talos to 2 in Pulumi.lab.yaml" in output) is increments
@@ -174,7 +174,7 @@ def test_counter_stays_incremented_only_if_the_rotation_began(
         file = checkout.parent / file.name
         file.write_text(before)
         monkeypatch.setenv("TALOS_STACKS_COPIES", str(file.parent))
-    after = before.replace("{ generate: true }", "{ generate: true, rotations: { talos: 1 } }")
+    after = before.replace("    network:", "    secrets: { rotations: { talos: 1 } }\n    network:")
     monkeypatch.setattr("talos_stacks.engine.backend.set_value", lambda *_: file.write_text(after))
     monkeypatch.setattr("sys.stdin", Keyboard("y\n" if is_confirmed else "n\n"))
     updates.results.append(UpdateResult(1, "a node is down"))

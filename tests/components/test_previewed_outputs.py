@@ -163,7 +163,7 @@ def test_update_stops_before_it_begins_a_change_that_replaces_a_provider(change,
     )
     deploy_providers(monkeypatch)
     if change == "rotation":
-        topology["secrets"]["rotations"] = {"kubernetes": 1}
+        topology["secrets"] = {"rotations": {"kubernetes": 1}}
     else:
         topology["network"] |= {"vip": "10.30.0.100", "interface": "eth0"}
     with pytest.raises(pulumi.RunError, match=r'(?s)nothing was changed.*Kubernetes provider "plain"'):

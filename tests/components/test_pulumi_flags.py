@@ -43,7 +43,7 @@ CLUSTER_WIDE = {
     "the first update of the cluster": lambda: change_of(bootstrapped=False),
     "the migration from kubeadm": lambda: replace(change_of(), plan=Plan(load(valid("kubeadm")), {}, {})),
     "the rotation of the Talos CA": lambda: change_of(
-        lambda cluster: cluster["secrets"].update(rotations={"talos": 1})
+        lambda cluster: cluster.update(secrets={"rotations": {"talos": 1}})
     ),
     "the change of the contract": lambda: change_of(contract="v1.12"),
     f"the move of {NODE}": lambda: change_of(edit_node(3, address="127.0.10.29")),

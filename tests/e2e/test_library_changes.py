@@ -53,12 +53,12 @@ def test_guide_keeps_its_objects_and_other_providers_stop_the_update(rehearsal, 
     rehearsal.up()
     before = namespaces(rehearsal)
 
-    rehearsal.topology["secrets"]["rotations"] = {"kubernetes": 1}
+    rehearsal.topology["secrets"] = {"rotations": {"kubernetes": 1}}
     rehearsal.save()
     error = rehearsal.pulumi("up", "--yes", "--skip-preview", fails=True)
     assert 'Kubernetes provider "old": its kubeconfig would get a new CA' in error and 'provider "main"' not in error
 
-    del rehearsal.topology["secrets"]["rotations"]
+    del rehearsal.topology["secrets"]
     rehearsal.save()
     program = rehearsal.project / "__main__.py"
     program.write_text(
@@ -68,7 +68,7 @@ def test_guide_keeps_its_objects_and_other_providers_stop_the_update(rehearsal, 
     rehearsal.cli("rotate-ca", "kubernetes", "--yes")
     rehearsal.pulumi("preview", "--expect-no-changes")
 
-    rehearsal.topology["secrets"]["rotations"] = {"kubernetes": 1}
+    rehearsal.topology["secrets"] = {"rotations": {"kubernetes": 1}}
     rehearsal.topology["network"]["vip"] = "10.30.0.100"
     rehearsal.patch("controlplane/80-issuer.yaml", token_issuer("https://10.30.0.111:6443"))
     rehearsal.save()

@@ -28,8 +28,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
 
 def request_rotation(cluster: Rehearsal) -> None:
     """Increment every rotation counter in the stack file."""
-    counters = cluster.topology["secrets"].get("rotations", {})
-    cluster.topology["secrets"]["rotations"] = {kind: counters.get(kind, 0) + 1 for kind in KINDS}
+    counters = cluster.topology.get("secrets", {}).get("rotations", {})
+    cluster.topology["secrets"] = {"rotations": {kind: counters.get(kind, 0) + 1 for kind in KINDS}}
     cluster.save()
 
 
@@ -77,7 +77,7 @@ def test_dead_node_keeps_a_rotation_from_beginning_until_it_is_replaced(rehearsa
     with rehearsal.deployed():
         dead = next(node["name"] for node in rehearsal.topology["nodes"] if node["role"] == "worker")
         rehearsal.power(dead, "off")
-        rehearsal.topology["secrets"]["rotations"] = {"talos": 1}
+        rehearsal.topology["secrets"] = {"rotations": {"talos": 1}}
         rehearsal.save()
         assert "nothing was changed: the rotation of the Talos CA needs every node" in rehearsal.up(fails=True)
         assert ROTATED not in read_progress(rehearsal).recorded

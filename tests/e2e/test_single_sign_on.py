@@ -172,7 +172,7 @@ def test_audit_log_names_the_person_but_not_the_content(cluster: Rehearsal, peop
 def test_login_works_after_the_talos_ca_is_rotated(cluster: Rehearsal, people: dict[str, Person]) -> None:
     rita = people["rita"]
     output_of(rita.login())
-    cluster.topology["secrets"]["rotations"] = {"talos": 1}
+    cluster.topology["secrets"] = {"rotations": {"talos": 1}}
     cluster.save()
     cluster.up()
     assert "certificate" in error_of(rita.talosctl("service"))

@@ -19,7 +19,7 @@ def test_header_names_every_secret_and_the_foundation(stack):
     if cluster := file.config.get("cluster"):
         plan = make_plan(cluster, patches=ROOT / "patches")
         needed = {*plan.secrets, *platform_secrets(plan.topology)}
-        if source := cluster["secrets"].get("importFrom"):
+        if source := cluster.get("secrets", {}).get("importFrom"):
             assert f"the secret {source}" in header
         if foundation := cluster["platform"].get("foundation"):
             assert f"deploy the stack {foundation}" in header

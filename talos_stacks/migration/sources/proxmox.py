@@ -301,8 +301,6 @@ def with_common_values(machines: Sequence[Machine]) -> list[Machine]:
         for node in nodes:
             if key in node and node[key] == common:
                 del node[key]
-    if mappings := sorted({device["mapping"] for node in nodes for device in node.get("pci", ())}):
-        platform["pciMappings"] = mappings
     roles = {}
     for is_control_plane in (True, False):
         peers = [

@@ -5,6 +5,7 @@ from talos_stacks.topology.rules import kubeadm, network, nodes, settings, subne
 from talos_stacks.topology.rules.rule import Rule
 from talos_stacks.topology.topology import Topology
 
+_BALANCERS = ("apiServer", "loadBalancers", "*")
 _ROLES = (("nodes", "*", "role"),)
 _ZONES = (("zones", "*"), ("nodes", "*", "zone"))
 _TALOS = (("versions", "talos"), ("images", "*", "talos"))
@@ -21,7 +22,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(versions.check_declined_defaults, reads=(("versions", "contract"), ("versions", "withoutDefaults"))),
     Rule(versions.check_encryption_mode, reads=_TALOS),
     Rule(settings.check_secrets_source, reads=(("secrets", "*"),)),
-    Rule(network.check_endpoint_present, reads=(*_ROLES, ("network", "vip"), ("endpoint",))),
+    Rule(network.check_endpoint_present, reads=(*_ROLES, ("network", "vip"), ("endpoint",), _BALANCERS)),
     Rule(network.check_endpoint_not_a_node, reads=_ROLES),
     Rule(network.check_imported_endpoint, warning=True, reads=_ROLES),
     Rule(network.check_routable_networks, only_warns_if=subnets.is_only_class_e),
@@ -91,7 +92,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(settings.check_no_other_route),
     Rule(
         port_forwards.check_port_range,
-        reads=(("platform", "*"), ("network", "nodes"), ("apiServer", "loadBalancers", "*")),
+        reads=(("platform", "*"), ("network", "nodes"), _BALANCERS),
     ),
     Rule(port_forwards.check_no_migration, reads=(("platform", "*"),)),
     Rule(port_forwards.check_forwards_open_to_all, warning=True),

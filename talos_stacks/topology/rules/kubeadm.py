@@ -137,7 +137,8 @@ def check_migration_endpoint(topology: Topology) -> Iterator[Finding]:
     """Require an endpoint that outlives the kubeadm machines, because existing clients keep using it."""
     if topology.kubeadm is None:
         return
-    if topology.endpoint_given is None and topology.network.vip is None and len(topology.controlplanes) == 1:
+    has_default = len(topology.controlplanes) == 1 or len(topology.api_server.load_balancers) == 1
+    if topology.endpoint_given is None and topology.network.vip is None and has_default:
         message = "is required because the kubeconfigs of the kubeadm cluster already use one"
         yield Finding.at(("endpoint",), NOTHING, message, "use its controlPlaneEndpoint, such as https://k8s:6443")
     for index, node in enumerate(topology.kubeadm.nodes if topology.endpoint_given else ()):

@@ -21,8 +21,9 @@ _KERNEL_NAME = r"(eth|en[opsx]|ib|wl[ops])[0-9a-f]\w*"
 
 
 def check_endpoint_present(topology: Topology) -> Iterator[Finding]:
-    """Require an endpoint or a VIP when there are several control plane nodes."""
-    if topology.endpoint_given is None and topology.network.vip is None and len(topology.controlplanes) > 1:
+    """Require an endpoint, a VIP or a load balancer when there are several control plane nodes."""
+    has_address = topology.endpoint_given or topology.network.vip or topology.api_server.load_balancers
+    if not has_address and len(topology.controlplanes) > 1:
         message = f"is required for {len(topology.controlplanes)} control plane nodes without a VIP"
         hint = "set network.vip, or set this to a load balancer URL such as https://k8s.example.net:6443"
         yield Finding.at(("endpoint",), NOTHING, message, hint)

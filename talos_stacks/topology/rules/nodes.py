@@ -252,13 +252,13 @@ def check_zone_addresses(topology: Topology) -> Iterator[Finding]:
 
 
 def check_load_balancer_endpoint(topology: Topology) -> Iterator[Finding]:
-    """Require an endpoint when there are load balancers, and reject a load balancer at the VIP."""
-    if not topology.api_server.load_balancers:
-        return
-    if topology.endpoint_given is None:
-        message = "is required because apiServer.loadBalancers is set"
+    """Require an endpoint when several addresses could be it, and reject a load balancer at the VIP."""
+    balancers = topology.api_server.load_balancers
+    if topology.endpoint_given is None and balancers and (len(balancers) > 1 or topology.network.vip):
+        other = "has several addresses" if len(balancers) > 1 else "and network.vip are both set"
+        message = f"is required because apiServer.loadBalancers {other}"
         hint = "set the URL that resolves to the load balancers, such as https://k8s.example.net:6443"
         yield Finding.at(("endpoint",), NOTHING, message, hint)
-    for index, address in enumerate(topology.api_server.load_balancers):
+    for index, address in enumerate(balancers):
         if address in topology.network.vips:
             yield Finding.at(("apiServer", "loadBalancers", index), address, "is also the VIP", "remove one of them")

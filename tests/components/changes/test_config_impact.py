@@ -103,7 +103,9 @@ def test_warning_about_pods_names_all_its_nodes_once(report, patches):
 def test_rotated_ca_is_left_to_the_rotation_rule(report, patches):
     bundle = placeholder_bundle()
     old = render(lab_plan(patches=patches), replace(bundle, k8s=bundle.k8s_aggregator))
-    assert report(old, lab_plan(lambda cluster: cluster["secrets"].update(rotations={"kubernetes": 1}), patches)) == []
+    assert (
+        report(old, lab_plan(lambda cluster: cluster.update(secrets={"rotations": {"kubernetes": 1}}), patches)) == []
+    )
     assert {line.partition("): ")[2] for line in report(old, lab_plan(patches=patches))} == {
         "KubeAPIServerCAConfig:acceptedCAs[0]"
     }

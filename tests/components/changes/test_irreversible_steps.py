@@ -26,7 +26,7 @@ from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CON
             ["Talos upgrade", "Kubernetes upgrade"],
         ),
         (edit_node(2, retire=True), {}, ["removal of lab-controlplane-03"]),
-        (lambda cluster: cluster["secrets"].update(rotations={"talos": 1}), {}, ["rotation of the Talos CA"]),
+        (lambda cluster: cluster.update(secrets={"rotations": {"talos": 1}}), {}, ["rotation of the Talos CA"]),
         (lambda cluster: cluster.update(apiServer={"encryption": "none"}), {}, ["change of the encryption at rest"]),
         (unchanged, {"contract": PREVIOUS_CONTRACT}, ["contract raise"]),
     ],

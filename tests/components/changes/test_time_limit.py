@@ -22,7 +22,7 @@ def without_program(monkeypatch):
     ("edit", "reason"),
     [
         (unchanged, "creation"),
-        (lambda cluster: cluster["secrets"].update(rotations={"talos": 1}), "rotation"),
+        (lambda cluster: cluster.update(secrets={"rotations": {"talos": 1}}), "rotation"),
         (edit_node(4, address="127.0.10.99"), "addresses"),
         (edit_node(4, name="other"), "renaming"),
         (network(vip="127.0.10.6"), "endpoint"),

@@ -1,4 +1,4 @@
-# nodes[1].pci[0].mapping: 0000:01:00.0 is a raw PCI address, which Proxmox accepts only with the root password, not with an API token; create a resource mapping in Proxmox (Datacenter > Resource Mappings), list it in platform.pciMappings and use its name here
+# nodes[1].pci[0].mapping: 0000:01:00.0 is a raw PCI address, which Proxmox accepts only with the root password, not with an API token; create a resource mapping in Proxmox (Datacenter > Resource Mappings) and use its name here
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# nodes[1].gpu: unknown key; use pci: [{ mapping: gpu0 }] with a resource mapping from platform.pciMappings: Proxmox accepts raw PCI addresses only with the root password, not with an API token
+# nodes[1].gpu: unknown key; use pci: [{ mapping: gpu0 }] with the name of a resource mapping: Proxmox accepts raw PCI addresses only with the root password, not with an API token
 config:
   talos-stacks:cluster:
     name: demo

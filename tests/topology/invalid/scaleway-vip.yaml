@@ -1,4 +1,4 @@
-# network.vip: 172.16.20.5 cannot fail over on Scaleway, where a private network binds each address to one Instance; move the address to apiServer.loadBalancers and endpoint, and set platform.loadBalancer: LB-S
+# network.vip: 172.16.20.5 cannot fail over on Scaleway, where a private network binds each address to one Instance; move the address to apiServer.loadBalancers, and set platform.loadBalancer: LB-S
 config:
   talos-stacks:cluster:
     name: demo

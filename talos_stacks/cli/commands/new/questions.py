@@ -355,7 +355,7 @@ def build_cluster(answers: Answers) -> dict[str, Any]:
     for question in questions(answers):
         texts[question.key] = answers.get(question.key) or _default(question, {**answers, **texts})
     values = {question.key: _parse(question, texts[question.key]) for question in questions(answers)}
-    cluster: dict[str, Any] = {"name": texts["name"], "versions": dict(DEFAULT_VERSIONS), "secrets": {"generate": True}}
+    cluster: dict[str, Any] = {"name": texts["name"], "versions": dict(DEFAULT_VERSIONS)}
     for key, value in values.items():
         section, _, rest = key.partition(".")
         if rest and section != "nodes":
@@ -403,7 +403,6 @@ def _set_nested(values: dict[str, Any], path: list[str], value: Any) -> None:
 def _add_derived_values(cluster: dict[str, Any]) -> None:
     kind = cluster["platform"]["kind"]
     if kind == "scaleway":  # DHCP provides the nameservers
-        cluster["endpoint"] = f"https://{next(iter(cluster['apiServer']['loadBalancers']), '')}:6443"
         cluster["platform"]["loadBalancer"] = "LB-S"
         if cluster["platform"]["talosApi"]["open"]:
             cluster["platform"]["kubernetesApi"] = {"open": True}

@@ -172,11 +172,11 @@ def check_host_quorum(topology: Topology) -> Iterator[Finding]:
 
 
 def check_mappings_declared(topology: Topology) -> Iterator[Finding]:
-    """Require PCI mappings to be declared, because a wrong one fails only after the VM is partly created."""
+    """Reject a PCI mapping that `platform.pciMappings` leaves out, if the stack file has that list."""
     declared = topology.platform.pci_mappings if isinstance(topology.platform, ProxmoxSettings) else ()
     for index, node in _nodes(topology):
         for position, device in enumerate(node.pci):
-            if device.mapping not in declared:
+            if declared and device.mapping not in declared:
                 hint = f"add it to platform.pciMappings{did_you_mean(device.mapping, declared)}"
                 yield Finding.at(
                     ("nodes", index, "pci", position, "mapping"), device.mapping, "is not a declared mapping", hint

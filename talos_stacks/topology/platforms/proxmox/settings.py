@@ -61,8 +61,7 @@ def _parse_mapping(raw: object) -> str:
     if re.fullmatch(r"([0-9a-fA-F]{4}:)?[0-9a-fA-F]{2}:[0-9a-fA-F]{2}(\.[0-9a-fA-F])?", name):
         reject(
             "is a raw PCI address, which Proxmox accepts only with the root password, not with an API token",
-            "create a resource mapping in Proxmox (Datacenter > Resource Mappings), list it in platform.pciMappings "
-            "and use its name here",
+            "create a resource mapping in Proxmox (Datacenter > Resource Mappings) and use its name here",
         )
     return _MAPPING_NAME(raw)
 
@@ -86,7 +85,7 @@ class PciDevice(Model):
     """A host PCI device to pass through to the VM."""
 
     mapping: Mapping = Field(examples=["gpu0"])
-    """The name of the device's resource mapping, which must be listed in `platform.pciMappings`."""
+    """The name of the device's resource mapping in Proxmox VE, under Datacenter > Resource Mappings."""
     device: Slot | None = None
     """The VM's PCI slot. Defaults to the first free slot, starting at hostpci0."""
     pcie: Flag = True
@@ -356,7 +355,7 @@ class ProxmoxSettings(Platform):
     """Give each VM the SMBIOS serial number `h=NAME;i=VMID`, from which the Proxmox CSI driver learns the VM's ID.
     False removes the serial number, and without the key a VM keeps its own. A node can override it."""
     pci_mappings: Annotated[tuple[Mapping, ...], AfterValidator(distinct)] = ()
-    """The existing PCI resource mappings in the Proxmox cluster that nodes may use."""
+    """The only PCI resource mappings that nodes may use. If omitted, they may use any that Proxmox VE has."""
 
     @property
     def leases(self) -> bool:

@@ -43,7 +43,7 @@ def check_no_vip(topology: Topology) -> Iterator[Finding]:
     """Reject a VIP. A private network delivers only to addresses from its own DHCP, and limits gratuitous ARP."""
     if topology.network.vip:
         message = "cannot fail over on Scaleway, where a private network binds each address to one Instance"
-        hint = "move the address to apiServer.loadBalancers and endpoint, and set platform.loadBalancer: LB-S"
+        hint = "move the address to apiServer.loadBalancers, and set platform.loadBalancer: LB-S"
         yield Finding.at(("network", "vip"), topology.network.vip, message, hint)
 
 
