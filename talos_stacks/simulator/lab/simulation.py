@@ -46,7 +46,9 @@ def _isolate(run: Run, *stacks: StackFile) -> None:
     resolver = run.folder / "resolv.conf"
     resolver.write_text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n", encoding="utf-8")
     targets = {"/etc/hosts": run.hosts, "/etc/nsswitch.conf": nsswitch, "/etc/resolv.conf": resolver}
-    namespace.isolate({Path(target): source for target, source in targets.items()})
+    namespace.isolate(
+        {Path(target): source for target, source in targets.items()}, external_network.server_ports(stacks)
+    )
 
 
 def _issue_certificate(run: Run, *stacks: StackFile) -> Path:
@@ -169,14 +171,15 @@ def main(arguments: list[str]) -> int:
     try:
         stack = read(run.stack, Path(settings["root"]))
         upcoming = read(run.stack, Path(settings["upcoming"])) if settings.get("upcoming") else stack
+        ports = external_network.server_ports((stack, upcoming))
         if settings["sealed"]:
             _isolate(run, stack, upcoming)
         if settings["sealed"] and stack.platform in ("openstack", "scaleway"):
-            settings["outside"] = external_network.create_namespace()
+            settings["outside"] = external_network.create_namespace([*ports, *external_network.GATEWAY_PORTS])
             run.save(outside=settings["outside"])
         if settings["sealed"] and (stack.remote_forwards() or upcoming.remote_forwards()):
             addresses = {address for address, _ in external_network.reachable_ports((stack, upcoming))}
-            settings["remote"] = external_network.create_namespace(addresses)
+            settings["remote"] = external_network.create_namespace(ports, addresses)
             run.save(remote=settings["remote"])
         with contextlib.suppress(KeyboardInterrupt):
             asyncio.run(_run_simulator(run, stack, upcoming, settings))

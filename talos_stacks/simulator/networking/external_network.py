@@ -6,7 +6,7 @@ gateway's open port forwards.
 
 import contextlib
 import os
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from ipaddress import IPv4Address, IPv4Network
 from typing import Any
 
@@ -19,16 +19,19 @@ from talos_stacks.topology.node_ranges import mapping
 _OWN_NETWORK = "/proc/self/ns/net"
 
 ANY_CLIENT = IPv4Address("198.51.100.7")
+GATEWAY_PORTS = range(37000, 60000)
+"""The ports that a stack opens on a gateway: its leases, and the forwards to its nodes."""
 
 
-def create_namespace(addresses: Collection[str] = ()) -> int:
+def create_namespace(ports: Iterable[int], addresses: Collection[str] = ()) -> int:
     """Create the namespace without entering it, and return its file descriptor. The process must have one thread.
 
-    With ``addresses``, the namespace has no route to any other address.
+    ``ports`` are reserved for servers. With ``addresses``, the namespace has no route to any other address.
     """
     with _restore_network():
         call_libc("unshare", CLONE_NEWNET)
         namespace.bring_up_loopback()
+        namespace.reserve_ports(ports)
         for address in addresses:
             namespace.make_address_local(address)
         if not addresses:
@@ -96,6 +99,12 @@ def reachable_ports(stacks: Sequence[StackFile]) -> set[tuple[str, int]]:
         for stack in stacks
         for listener in (*stack.remote_forwards(), *stack.public_services, (stack.cloud_address, stack.cloud_port))
     }
+
+
+def server_ports(stacks: Sequence[StackFile]) -> set[int]:
+    """Return the ports that the simulated machines and services listen on, other than those of a gateway."""
+    listeners = [*reachable_ports(stacks), *(listener for stack in stacks for listener in stack.listeners)]
+    return {port for _, port in listeners} | {stack.endpoint_port for stack in stacks}
 
 
 async def serve(stacks: Sequence[StackFile], is_ready: Callable[[str], bool], network: int | None) -> None:

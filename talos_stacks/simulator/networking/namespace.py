@@ -16,9 +16,11 @@ import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_network
 from pathlib import Path
+
+from talos_stacks.core.ports import TALOS_API_PORT
 
 SIOCGIFFLAGS, SIOCSIFFLAGS, IFF_UP = 0x8913, 0x8914, 0x1
 RTM_NEWROUTE, RTM_DELROUTE, NLM_F_REQUEST_WITH_ACK, NLM_F_CREATE = 24, 25, 0x1 | 0x4, 0x400
@@ -27,6 +29,7 @@ RT_TABLE_LOCAL, RTPROT_STATIC, RT_SCOPE_HOST, RTN_LOCAL, RTA_DST, RTA_OIF = 255,
 
 _NONLOCAL_BIND = Path("/proc/sys/net/ipv6/ip_nonlocal_bind")
 """Binding an IPv6 address needs this setting in addition to the local route."""
+_RESERVED_PORTS = Path("/proc/sys/net/ipv4/ip_local_reserved_ports")  # also for IPv6
 
 CLONE_NEWNS, CLONE_NEWUSER, CLONE_NEWNET = 0x00020000, 0x10000000, 0x40000000
 MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
@@ -61,6 +64,19 @@ def bring_up_loopback() -> None:
         result = fcntl.ioctl(control, SIOCGIFFLAGS, struct.pack("16sh14x", b"lo", 0))
         flags = struct.unpack("16sh14x", result)[1]
         fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sh14x", b"lo", flags | IFF_UP))
+
+
+def reserve_ports(ports: Iterable[int]) -> None:
+    """Keep the kernel from giving these ports or the Talos API's port to a client, unless /proc/sys is read-only.
+
+    A client of a local address uses that address as its source. If it got a server's port, the server could not listen
+    until a minute after that connection has closed. Outside the namespace, the source is always 127.0.0.1.
+    """
+    reserved = {TALOS_API_PORT, *ports}
+    starts = sorted(port for port in reserved if port - 1 not in reserved)
+    ends = sorted(port for port in reserved if port + 1 not in reserved)
+    with contextlib.suppress(OSError):
+        _RESERVED_PORTS.write_text(",".join(map("{}-{}".format, starts, ends)), encoding="utf-8")
 
 
 def make_all_addresses_local() -> None:
@@ -138,10 +154,10 @@ def needs_namespace(addresses: Sequence[IPv4Address | IPv6Address]) -> list[IPv4
     return [address for address in addresses if address not in _LOOPBACK]
 
 
-def isolate(files: Mapping[Path, Path]) -> None:
+def isolate(files: Mapping[Path, Path], ports: Iterable[int] = ()) -> None:
     """Move this single-threaded process into new isolated namespaces, and bind-mount ``files`` (target: source).
 
-    Raises NamespaceError if the kernel denies it.
+    ``ports`` are reserved for servers. Raises NamespaceError if the kernel denies the namespaces.
     """
     try:
         _unshare()
@@ -150,6 +166,7 @@ def isolate(files: Mapping[Path, Path]) -> None:
             if target.exists():
                 call_libc("mount", os.fsencode(source), os.fsencode(target.resolve()), None, MS_BIND, None)
         bring_up_loopback()
+        reserve_ports(ports)
         make_all_addresses_local()
     except OSError as error:
         raise NamespaceError(str(error)) from error

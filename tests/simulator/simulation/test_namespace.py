@@ -9,7 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.simulator.networking import namespace
+from talos_stacks.engine.ports import port_leases
+from talos_stacks.simulator.networking import external_network, namespace
+from talos_stacks.topology import port_forwards
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow
@@ -18,7 +20,7 @@ SEALED = """
 import sys
 from pathlib import Path
 from talos_stacks.simulator.networking import namespace
-namespace.isolate({Path("/etc/hosts"): Path(sys.argv[1])})
+namespace.isolate({Path("/etc/hosts"): Path(sys.argv[1])}, [49998, 50002, 50003])
 print("sealed", flush=True)
 sys.stdin.read()
 """
@@ -37,6 +39,19 @@ for target in ("192.0.2.77", "198.51.100.1"):
     except OSError as error:
         print(error.strerror)
 print(sorted(name for _, name in socket.if_nameindex()))
+"""
+CLIENT_PORTS = """
+import socket
+from pathlib import Path
+Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("49997 50004")
+ports = set()
+with socket.create_server(("192.168.1.121", 443), backlog=200) as server:
+    for _ in range(200):
+        with socket.create_connection(("192.168.1.121", 443)) as client:
+            ports.add(client.getsockname()[1])
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, bytes([1, 0, 0, 0, 0, 0, 0, 0]))
+        server.accept()[0].close()
+print(*ports)
 """
 
 needs_namespaces = pytest.mark.skipif(
@@ -131,3 +146,19 @@ def test_blocked_namespace_error_names_the_sysctl(monkeypatch: pytest.MonkeyPatc
     )
     monkeypatch.setattr(sys, "platform", "darwin")
     assert "need Linux" in (namespace.unavailable_reason() or "")
+
+
+@needs_namespaces
+def test_no_client_gets_the_port_of_a_server(sealed: int) -> None:
+    result = inside(sealed, sys.executable, "-c", CLIENT_PORTS)
+    assert result.returncode == 0, result.stderr
+    assert set(map(int, result.stdout.split())) <= {49997, 49999, 50001, 50004}
+
+
+def test_gateway_ports_cover_the_leases_and_forwards() -> None:
+    used = (
+        *port_leases._PUBLIC_PORTS,
+        port_forwards._KUBERNETES_BASE,
+        port_forwards._TALOS_BASE + port_forwards.SPAN - 1,
+    )
+    assert all(port in external_network.GATEWAY_PORTS for port in used)
