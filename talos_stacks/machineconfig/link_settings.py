@@ -8,6 +8,7 @@ from typing import Any
 
 from talos_stacks.machineconfig.addresses import parse_interface
 from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node
 from talos_stacks.topology.links import Addressed, Bond, OtherLink, SelectedPort, vlan_name
 
@@ -90,6 +91,22 @@ def link_settings(config: Configuration) -> Iterator[LinkSettings]:
             yield LinkSettings(document.name, dhcp=True)
         elif document.kind == "Layer2VIPConfig":
             yield LinkSettings(values.get("link", ""), vip=document.name)
+
+
+def created_links(config: Configuration) -> set[str]:
+    """Return the names of the links that Talos creates, such as bonds and VLANs."""
+    names = {link.created_name for link in link_settings(config) if not link.is_ignored}
+    names |= {document.name for document in config.of_kind("VRFConfig")}
+    for document in config.of_kind("VethConfig"):
+        names |= {document.name, get(document.values, "peer", "name")}
+    return names
+
+
+def required_links(config: Configuration) -> Iterator[LinkReference]:
+    """Yield the links that must exist for a config to work: ports, aliases and `created_links`."""
+    for link in link_settings(config):
+        if not link.is_ignored:
+            yield from (link.parent or link.reference, *link.members)
 
 
 def _interface_settings(device: Mapping[str, Any]) -> Iterator[LinkSettings]:

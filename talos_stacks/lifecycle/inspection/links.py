@@ -11,7 +11,13 @@ from typing import Any
 
 from talos_stacks.clients.talos.hardware import Link, Links, is_physical, selector_fields
 from talos_stacks.lifecycle.inspection.fault import Fault
-from talos_stacks.machineconfig.link_settings import LinkReference, LinkSettings, link_settings
+from talos_stacks.machineconfig.link_settings import (
+    LinkReference,
+    LinkSettings,
+    created_links,
+    link_settings,
+    required_links,
+)
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.machinery.go_formats import matches_glob
@@ -24,11 +30,9 @@ _LOG_HINT = "see `talosctl get links`, `get addresses`, `get routes` and `logs c
 
 def port_faults(config: Configuration, links: Links) -> Iterator[Fault]:
     """Yield the ports that a config uses and that the machine lacks. The config need not be applied."""
-    settings = [link for link in link_settings(config) if not link.is_ignored]
-    created = {link.created_name for link in settings} | {doc.name for doc in config.of_kind("VRFConfig")}
-    created |= {name for doc in config.of_kind("VethConfig") for name in (doc.name, get(doc.values, "peer", "name"))}
+    created = created_links(config)
     aliases = dict(_predict_aliases(config, links))
-    for reference in (reference for link in settings for reference in (link.parent or link.reference, *link.members)):
+    for reference in required_links(config):
         name = _describe(reference)
         if name in aliases:
             selector, matches = aliases[name]

@@ -9,6 +9,9 @@ from dataclasses import fields, replace
 from itertools import islice, product
 from typing import Any, TypeVar
 
+from talos_stacks.machineconfig.disk_settings import VolumeSettings, volume_settings
+from talos_stacks.machineconfig.link_settings import created_links, required_links
+from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.cel.evaluate import UNITS, evaluate
 from talos_stacks.machinery.cel.parser import Expr, parse_selector
 from talos_stacks.simulator.journal import JournalEvent
@@ -26,7 +29,6 @@ from talos_stacks.simulator.machine.hardware import (
 )
 from talos_stacks.simulator.machine.links import KernelNetwork, Reference, Selector
 from talos_stacks.simulator.machine.machine_state import MachineState
-from talos_stacks.simulator.machine.partitions import Volume
 from talos_stacks.simulator.machine.settings import Settings
 
 _Device = TypeVar("_Device", Disk, Port)
@@ -132,8 +134,11 @@ def _macs(pattern: str, current: str) -> Iterator[str]:
             yield mac
 
 
-def assume_hardware(machine: MachineState, settings: Settings) -> None:
-    """Add or adapt the devices that ``Hardware.assumes`` allows, and write them to the journal."""
+def assume_hardware(machine: MachineState, settings: Settings, config: Configuration) -> None:
+    """Add or adapt the devices that ``Hardware.assumes`` allows, and write them to the journal.
+
+    ``config`` is read with the functions of an update's hardware check, so that this check finds all that it looks for.
+    """
     before = hardware = machine.hardware
     if INSTALL_DISK in hardware.assumes and not machine.role and not partitions.install_disk(settings, hardware):
         first, *others = hardware.disks
@@ -142,10 +147,11 @@ def assume_hardware(machine: MachineState, settings: Settings) -> None:
             hardware = replace(hardware, disks=(disk, *others))
     selected = partitions.install_disk(settings, hardware)
     if DATA_DISKS in hardware.assumes and (system := machine.partitions.system_disk or (selected and selected.name)):
-        wanted = [volume for volume in partitions.volumes(settings, machine.next_entry.version) if volume.needs_disk]
+        wanted = [volume for volume in volume_settings(config) if volume.selector]
+        wanted.sort(key=lambda volume: (not volume.is_system, volume.grows, volume.max_size or math.inf, volume.id))
         hardware = replace(hardware, disks=_disks(hardware, wanted, system))
     if PORTS in hardware.assumes:
-        hardware = _with_ports(hardware, settings)
+        hardware = _with_ports(hardware, settings, config)
     disks = [disk.name for disk in hardware.disks if disk not in before.disks]
     ports = [port.name for port in hardware.ports if port not in before.ports]
     if disks or ports:
@@ -153,7 +159,7 @@ def assume_hardware(machine: MachineState, settings: Settings) -> None:
         machine.record(JournalEvent.HARDWARE_ASSUMED, disks=disks, ports=ports)
 
 
-def _disks(hardware: Hardware, wanted: Sequence[Volume], system: str) -> tuple[Disk, ...]:
+def _disks(hardware: Hardware, wanted: Sequence[VolumeSettings], system: str) -> tuple[Disk, ...]:
     """Add a disk for each selector without a match. Only the disks of a VM have a known size."""
     disks = [*hardware.disks]
     needed: Counter[str] = Counter()
@@ -164,7 +170,7 @@ def _disks(hardware: Hardware, wanted: Sequence[Volume], system: str) -> tuple[D
             matches.append(added)
         if matches and not hardware.preinstalled:
             disk = matches[-1]
-            needed[disk.name] += max(volume.min_size, volume.limit)
+            needed[disk.name] += max(volume.min_size, volume.max_size)
             larger = replace(disk, size=needed[disk.name] + _RESERVE)
             if disk.size < larger.size <= _LARGEST_DISK and larger.matches(
                 volume.selector, is_system=disk.name == system
@@ -173,10 +179,12 @@ def _disks(hardware: Hardware, wanted: Sequence[Volume], system: str) -> tuple[D
     return tuple(disks)
 
 
-def _with_ports(hardware: Hardware, settings: Settings) -> Hardware:
-    declared, aliases = [*links.declared(settings.documents)], links.aliases(settings.documents)
-    logical = {link.name for link in declared if link.kind}
-    used = [name for link in declared for name in (link.name, link.parent, *link.members) if name]
+def _with_ports(hardware: Hardware, settings: Settings, config: Configuration) -> Hardware:
+    logical, aliases = created_links(config), links.aliases(settings.documents)
+    used = [name if isinstance(name, str) else links.device_selector(name) for name in required_links(config) if name]
+    # The hardware check lets a machine lack the following ports.
+    used += [document.name for document in config.documents if document.kind in ("DHCPv6Config", "EthernetConfig")]
+    used += [name for document in config.of_kind("VRFConfig") for name in document.values.get("links") or ()]
     network = KernelNetwork(settings.documents, hardware.ports)
     for reference in dict.fromkeys((*aliases.values(), *sorted(used, key=str))):
         if reference not in logical and reference not in aliases and not network.resolve(reference):

@@ -142,7 +142,7 @@ def _link(entry: Document, kind: str) -> Link:
 
 
 def _legacy_links(interface: Document) -> Iterator[Link]:
-    name = interface.get("interface") or _selector(section(interface.get("deviceSelector")))
+    name = interface.get("interface") or device_selector(section(interface.get("deviceSelector")))
     kinds = (kind for kind in ("bond", "bridge", "wireguard", "dummy") if interface.get(kind) not in (None, False))
     yield _legacy_link(interface, name, next(kinds, ""))
     if master := section(interface.get("bridgePort")).get("master"):
@@ -160,7 +160,7 @@ def _legacy_link(entry: Document, name: Reference, kind: str, parent: Reference 
         entry.get("mtu", 0),
         entry.get("addresses") or ([entry["cidr"]] if entry.get("cidr") else []),
         _routes(entry, "network"),
-        [*map(_selector, group.get("deviceSelectors") or ())] or group.get("interfaces") or (),
+        [*map(device_selector, group.get("deviceSelectors") or ())] or group.get("interfaces") or (),
         parent,
         entry.get("vlanId", 0),
         section(entry.get("vip")).get("ip", ""),
@@ -174,7 +174,8 @@ def _routes(entry: Document, destination: str) -> list[tuple[str, str]]:
     return [(to, hop) for to, hop in routes if (not to or is_prefix(to)) and (not hop or is_address(hop, zone=True))]
 
 
-def _selector(selector: Document) -> Selector:
+def device_selector(selector: Document) -> Selector:
+    """Translate a ``deviceSelector`` of ``machine.network.interfaces``."""
     terms = [
         f"glob({json.dumps(pattern.lower() if key.endswith('Addr') else pattern)}, {field})"
         for key, field in _SELECTOR_FIELDS.items()

@@ -5,6 +5,7 @@ from grpclib import GRPCError, Status
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfiguration, ApplyConfigurationResponse
 from talos_stacks.clients.talos.gen.machine_pb2 import ApplyConfigurationRequest as Request
 from talos_stacks.machinery.go_formats import format_go_duration
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import configuration, partitions, releases
 from talos_stacks.simulator.machine.api.dispatch import Call, has_maintenance_service
@@ -83,7 +84,7 @@ def _validate(session: BootSession, request: Request) -> tuple[str, Settings, tu
         text = request.data.decode()
         mode = "metal" if session.hardware.platform == "metal" else "cloud"
         settings, warnings = validate_config(text, session.entry.version, mode)
-        assume_hardware(session.machine, settings)
+        assume_hardware(session.machine, settings, parse_shared(text, lenient=True))
         _check_install_disk(session, settings)
     except UnicodeDecodeError as error:
         raise GRPCError(Status.INVALID_ARGUMENT, "the configuration is not UTF-8 text") from error
