@@ -6,7 +6,7 @@ from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from talos_stacks.findings import NOTHING, Finding, join_names, merge_by_node
-from talos_stacks.lifecycle.address_move.spec import MANUAL, Move, find_moves
+from talos_stacks.lifecycle.address_move.spec import DHCP_MANUAL, MANUAL, Move, find_moves
 from talos_stacks.lifecycle.node.direct_route import source_address
 from talos_stacks.machineconfig.checks.firewall import NODE_PORTS_CHECK, check_closed_node_ports, closes_node_ports
 from talos_stacks.machineconfig.checks.takeover import peers_of
@@ -66,7 +66,7 @@ def check_untried_moves(change: StackChange) -> Iterator[Finding]:
         final = change.render(move.node)
         if final and not has_static_address(final.configuration, move.new.address):
             message = f"is not set by the config of {move.node.name}, so the update stops until the node has it"
-            yield _move_finding(change, move, message, f"change its DHCP reservation, and reboot it ({MANUAL}#dhcp)")
+            yield _move_finding(change, move, message, f"change its DHCP reservation, and reboot it ({DHCP_MANUAL})")
         elif not change.topology.rollout.try_timeout:
             message = f"is not tried first, because rollout.tryTimeout is 0, and could lock you out of {move.node.name}"
             yield _move_finding(change, move, message, "have its console at hand")

@@ -51,7 +51,7 @@ _RECOVERY_SECONDS = 60.0
 _MAX_CAUSES = 5
 _PROBES = 3
 """On how many nodes of a role the pod network is probed, as long as the probes prove nothing."""
-_MANUAL = "docs/how-to/networking.md#change-the-network-of-running-nodes"
+_MANUAL = "docs/how-to/networking.md#if-a-correct-change-is-reverted"
 
 
 class EffectGate(EffectCheck):
@@ -241,7 +241,7 @@ class NetworkGate(RolloutPart):
             causes = join_names(self._describe_causes(node, running, config), limit=_MAX_CAUSES)
             raise pulumi.RunError(
                 f"{label(node)}: the network change from {causes} was not kept: {error}. Correct the change and run"
-                f" `up` again, or see {_MANUAL}#if-a-correct-change-is-reverted"
+                f" `up` again, or see {_MANUAL}"
             ) from None
 
     async def settle(self, node: Node) -> None:

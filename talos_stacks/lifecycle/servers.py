@@ -26,7 +26,6 @@ from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.platforms.bare_metal.bmc import connect, identity_mismatch, in_thread
 from talos_stacks.platforms.bare_metal.servers import (
-    GUIDE,
     Answer,
     BootIso,
     BootStep,
@@ -36,6 +35,8 @@ from talos_stacks.platforms.bare_metal.servers import (
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
+_MIRROR_MANUAL = "docs/how-to/redfish.md#use-a-mirror"
+_BOOT_MANUAL = "docs/how-to/redfish.md#if-a-server-does-not-boot"
 T = TypeVar("T")
 _IS_CONFIGURED = (
     "its server already has a machine config of this cluster, so its disk was not wiped. That config is from an"
@@ -263,12 +264,12 @@ class ServerControl:
             raise OperationError(f"bmc.isoMirror lacks {self._iso.mirror_url}; copy {self._iso.url} there")
         source = "bmc.isoMirror" if self._iso.mirror_url else "the Image Factory"
         problem = f"answers a range request with status {status}" if status else "does not respond to this host"
-        message = f"{source} {problem}, so the BMC may be unable to read the ISO; see {GUIDE}#use-a-mirror"
+        message = f"{source} {problem}, so the BMC may be unable to read the ISO; see {_MIRROR_MANUAL}"
         self._wait_options.report(progress.warning(self._node, message))
 
     async def _wait_for_talos(self) -> Answer:
         hint = (
-            f"check its console ({GUIDE}#if-a-server-does-not-boot); to keep waiting, run this command again; to boot"
+            f"check its console ({_BOOT_MANUAL}); to keep waiting, run this command again; to boot"
             f" it again, {self._how_to_restart}"
         )
 

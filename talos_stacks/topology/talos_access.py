@@ -17,7 +17,7 @@ def account_name(role: str) -> str:
     return role.removeprefix("os:").replace(":", "-")
 
 
-ROLES_HELP = f"""roles:
+ROLES_HELP = """roles:
   os:reader       status, the logs of all pods, and Talos's manifests, which contain the bootstrap token
   os:operator     the same, and reboots, packet captures and etcd snapshots
   os:etcd:backup  etcd snapshots and status
@@ -25,4 +25,4 @@ ROLES_HELP = f"""roles:
 
 The bootstrap token does not expire. It gives the identity of any node, and so the Secrets of its pods.
 When someone leaves, run `rotate-ca talos`, `rotate-token` and `rotate-ca kubernetes`, and replace the
-Secrets that they may have read ({MANUAL}#remove-access)."""
+Secrets that they may have read (docs/how-to/credentials.md#remove-access)."""

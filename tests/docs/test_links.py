@@ -89,6 +89,12 @@ def test_messages_cite_only_pages_that_a_project_has(project: Path):
     assert broken_citations(cited, project) == [RENDERED]
 
 
+def test_no_citation_is_built_from_a_constant_and_an_anchor():
+    """The other tests see only citations that are written out, so such an anchor would break unnoticed."""
+    sources = (name for name in repository_files() if name.startswith(SHIPPED) and name.endswith(".py"))
+    assert [name for name in sources if re.search(r"[A-Z]\}#[a-z0-9]", (ROOT / name).read_text())] == []
+
+
 def test_missing_files_and_headings_are_detected(tmp_path: Path):
     page = tmp_path / "docs/page.md"
     page.parent.mkdir()

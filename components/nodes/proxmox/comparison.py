@@ -33,7 +33,7 @@ _WITHOUT_KEY = {
 }
 """The devices that the stack file cannot describe, by their key in a VM's configuration without its number."""
 _ADD_AGAIN = "add it again in Proxmox VE afterward"
-_PCI_HINT = "to keep it, create a resource mapping and name it in the node's `pci` (docs/how-to/proxmox.md)"
+_PCI_HINT = "to keep it, create a resource mapping and name it in the node's `pci` (docs/how-to/gpu.md)"
 T = TypeVar("T")
 
 

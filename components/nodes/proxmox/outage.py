@@ -33,7 +33,6 @@ from .provider import settings_of, vm_of
 from .queries import open_client
 from .stale import StaleVms, describe_fence, fence_command, handle_stale_vms
 
-_ETCD_MANUAL = "docs/how-to/etcd.md#etcd-is-broken"
 _NO_QUORUM_HINT = f"bring a host back, or make sure that the others are off and run `pvecm expected 1` ({MANUAL})"
 
 
@@ -296,9 +295,9 @@ class _Site:
                 return problem, wait
             return problem, f"{wait}, or start over with `talos-stacks destroy`, which erases all nodes"
         if not votes.remaining:
-            hint = f"{wait}, or build a new cluster from a snapshot ({_ETCD_MANUAL}#restore-to-new-machines)"
+            hint = f"{wait}, or build a new cluster from a snapshot (docs/how-to/etcd.md#restore-to-new-machines)"
             return f"all etcd data is on {join_names(votes.lost)}", hint
-        hint = f"{wait}, or first restore etcd from a snapshot ({_ETCD_MANUAL}#restore-after-quorum-loss)"
+        hint = f"{wait}, or first restore etcd from a snapshot (docs/how-to/etcd.md#restore-after-quorum-loss)"
         return "etcd has lost quorum", hint
 
     def _blocking_members(self, name: str, votes: _Votes) -> list[str]:

@@ -8,7 +8,7 @@ from typing import NoReturn
 from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
+from talos_stacks.lifecycle.address_move.spec import FAILED_MANUAL, MANUAL, Move
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.health.unmet import Unmet
@@ -54,7 +54,7 @@ async def locate(move: Move, hostname: str, credentials: Credentials, wait_optio
             await _check_identity(client_pool, move, hostname, old, new)
         found = new if isinstance(new, Location) else old
         if not isinstance(found, Location):
-            hint = f"repair the node, or restore {move.old_address} in the stack file ({MANUAL}#if-a-move-fails)"
+            hint = f"repair the node, or restore {move.old_address} in the stack file ({FAILED_MANUAL})"
             return Unmet(found.message, hint, f"the node to answer at {move.old_address} or {move.new.address}")
         if found.is_going_down:
             return GOING_DOWN

@@ -30,7 +30,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.locate import Location
-from talos_stacks.lifecycle.address_move.spec import MANUAL, Move
+from talos_stacks.lifecycle.address_move.spec import DHCP_MANUAL, FAILED_MANUAL, Move
 from talos_stacks.lifecycle.health.conditions import Condition, healthy_node
 from talos_stacks.lifecycle.health.etcd_alarms import active_alarms
 from talos_stacks.lifecycle.health.identity import require_own_member
@@ -133,7 +133,7 @@ class PeerUrl:
             warn(
                 self._wait_options.report,
                 f"{label(self._move.old)}: reboots before etcd has its new peer URL, so it cannot catch up by itself if"
-                f" it misses 5,000 writes: {error.seen} ({MANUAL}#if-a-moved-member-stays-out-of-etcd)",
+                f" it misses 5,000 writes: {error.seen} (docs/how-to/nodes.md#if-a-moved-member-stays-out-of-etcd)",
             )
 
     async def _update(self, client_pool: ClientPool, _: Addressable) -> Unmet | None:
@@ -180,7 +180,7 @@ class PeerUrl:
             f"run `up` from a host that reaches port {etcd_direct.PORT} of {peer}, which keeps the node's data. Or"
             f" erase its /var, including local volumes: run `talosctl -n {peer} etcd remove-member {member.id:x}`,"
             f" then `talosctl -n {new} reset --graceful=false --reboot --system-labels-to-wipe EPHEMERAL`, and then"
-            f" `up` ({MANUAL}#if-a-moved-member-stays-out-of-etcd)"
+            f" `up` (docs/how-to/nodes.md#if-a-moved-member-stays-out-of-etcd)"
         )
 
 
@@ -226,7 +226,7 @@ class NodeMove:
         if is_at_old and not has_static_address(parse_configuration(self._config), move.new.address):
             raise OperationError(
                 f"{label(move.old)}: its config does not set its address, so it cannot move itself; give it"
-                f" {move.new.address} in your DHCP server, reboot it, and run `up` again ({MANUAL}#dhcp)"
+                f" {move.new.address} in your DHCP server, reboot it, and run `up` again ({DHCP_MANUAL})"
             )
         is_tried = is_at_old and bool(self._topology.rollout.try_timeout)
         self._report(progress.step(location.machine, f"drain, move to {move.new.address} and reboot"))
@@ -318,7 +318,7 @@ class NodeMove:
         except config_trial.TrialError as error:
             raise OperationError(
                 f"{label(move.old)}: the move to {move.new.address} was not kept: {error}. Correct the address, the"
-                f" gateway or your route to it, and run `up` again ({MANUAL}#if-a-move-fails)"
+                f" gateway or your route to it, and run `up` again ({FAILED_MANUAL})"
             ) from None
 
     async def _wait_for_lease(self, seconds: float | None = None) -> None:

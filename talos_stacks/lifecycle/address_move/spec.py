@@ -9,6 +9,8 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 MANUAL = "docs/how-to/nodes.md#change-a-nodes-address"
+DHCP_MANUAL = "docs/how-to/nodes.md#move-a-node-that-uses-dhcp"
+FAILED_MANUAL = "docs/how-to/nodes.md#if-a-move-fails"
 
 
 @dataclass(frozen=True)

@@ -70,7 +70,7 @@ _PROBE_NAME = "talos-stacks-trial"
 _ISSUER_HINT = "both need kubeadm's sa.key, issuer and audiences; `talos-stacks kubeadm transcribe` writes the patch"
 _ENCRYPTION_HINT = (
     "each must be able to read what the other writes: set `apiServer: { encryption: none }` until the last kubeadm"
-    " control plane is gone, or use kubeadm's key (docs/how-to/migrate-from-kubeadm.md#what-talos-does-differently)"
+    " control plane is gone, or use kubeadm's key (docs/how-to/migrate-from-kubeadm.md#encrypted-clusters)"
 )
 
 

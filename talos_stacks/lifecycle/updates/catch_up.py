@@ -14,7 +14,7 @@ from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError, decode
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.address_move.locate import Location, query_location
-from talos_stacks.lifecycle.address_move.spec import MANUAL
+from talos_stacks.lifecycle.address_move.spec import FAILED_MANUAL
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import is_api_server_failing
 from talos_stacks.lifecycle.health.polling import (
@@ -315,7 +315,7 @@ class _Search:
             if address != self._state.addresses[name]:
                 moved[name] = (
                     f"{name}: cannot retire, because an update that did not finish has moved it to {address}; first"
-                    f" run `up` with `address: {address}` and without `retire: true` ({MANUAL}#if-a-move-fails)"
+                    f" run `up` with `address: {address}` and without `retire: true` ({FAILED_MANUAL})"
                 )
         return moved
 

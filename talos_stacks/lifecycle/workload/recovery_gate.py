@@ -26,10 +26,10 @@ from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
 from talos_stacks.lifecycle.workload.baseline import read_baselines
 from talos_stacks.lifecycle.workload.decision import Candidate, Change, Missing, find_obstacle, find_repair_order
 from talos_stacks.lifecycle.workload.record import RecoveryRecord
-from talos_stacks.lifecycle.workload.spec import GUIDE, SKIP, WorkloadCheck, is_skipped
+from talos_stacks.lifecycle.workload.spec import SKIP, WorkloadCheck, is_skipped
 from talos_stacks.lifecycle.workload.workload_list import WorkloadList
 
-_MANUAL = f"{GUIDE}#if-an-application-does-not-come-back"
+_MANUAL = "docs/how-to/health-checks.md#if-an-application-does-not-come-back"
 _SHARED_LOOK_SECONDS = 1.0
 """How long the nodes that wait share one look. It never lets a node go."""
 

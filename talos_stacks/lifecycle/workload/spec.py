@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass, field
 
 SKIP = "TALOS_STACKS_SKIP_HEALTH_CHECKS"
 """The environment variable that skips all checks if it is 1."""
-GUIDE = "docs/how-to/health-checks.md"
+GUIDE = "docs/how-to/health-checks.md#skip-the-checks-once"
 PRESET_NAMES = ("rook-ceph", "longhorn", "cloudnative-pg")
 DEFAULT_TIMEOUT = 7200.0  # seconds
 

@@ -8,7 +8,7 @@ from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_co
 from talos_stacks.machineconfig.model import deletes_document
 from talos_stacks.machineconfig.talos_access import ACCESS_SOURCE, API_ACCESS, AUDIT
 from talos_stacks.machinery.values import get
-from talos_stacks.topology.talos_access import MANUAL, NAMESPACE
+from talos_stacks.topology.talos_access import NAMESPACE
 
 ADMIN = "talos-access-admin"
 _AUTHENTICATORS = ("oidc-issuer-url", "authentication-config", "authentication-token-webhook-config-file")
@@ -56,7 +56,10 @@ def check_shared_roles(final: FinalConfig) -> Iterator[Finding]:
             f"whoever can create a talos.dev ServiceAccount in {join_names(namespaces)} can now also get"
             f" {join_names(gained)}, because Talos does not pair the roles of talosAccess with a namespace"
         )
-        hint = f"let only administrators create those, then waive this check ({MANUAL}#your-own-talos-api-access)"
+        hint = (
+            "let only administrators create those, then waive this check"
+            " (docs/how-to/credentials.md#your-own-talos-api-access)"
+        )
         yield own.finding(message, hint, title=title, path=(*path, key))
 
 

@@ -167,7 +167,7 @@ def _checked_state(file: str, deployment: dict[str, Any], hint: str) -> StateInd
     if any(resource.type == tokens.CLUSTER for resource in state):
         raise CliError(
             f"{file} is the state of a talos-stacks stack, and two stacks must not manage one cluster;"
-            " to move the stack, see docs/how-to/state.md#back-up-and-restore-the-state"
+            " to move the stack, see docs/how-to/state.md#move-the-state-to-a-new-backend"
         )
     if any(is_secret(value) and "ciphertext" in value for _, value in walk(deployment)):
         raise CliError(f"{file} has its secrets encrypted, and the machine configs are among them; {hint}")

@@ -39,7 +39,10 @@ def is_power_cycle_confirmed(name: str) -> bool:
 def check_redfish_extra(topology: Topology) -> Iterator[str]:
     """Yield an error if a node has a BMC, but sushy is not installed."""
     if any(map(bmc_of, (*topology.nodes, *topology.retiring))) and find_spec("sushy") is None:
-        yield f"bmc: needs the optional Redfish support, which is not installed; install it as in {GUIDE}#requirements"
+        yield (
+            "bmc: needs the optional Redfish support, which is not installed;"
+            " install it as in docs/how-to/redfish.md#requirements"
+        )
 
 
 def describe_boot(node: Node) -> str:

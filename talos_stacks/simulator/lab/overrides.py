@@ -11,7 +11,6 @@ from urllib.parse import urlsplit
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from talos_stacks.engine.passphrase import cipher_of
-from talos_stacks.platforms.bare_metal.servers import GUIDE
 from talos_stacks.project import PROJECT, stack_names
 from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
@@ -66,7 +65,7 @@ def check_bmcs(stack: StackFile, *, is_isolated: bool) -> None:
     if find_spec("sushy_tools") is None:
         raise LabError(
             f"{stack.path.name} has a BMC, which the lab simulates with sushy-tools, but that is not installed;"
-            f" install the extra `redfish` as in {GUIDE}#requirements"
+            " install the extra `redfish` as in docs/how-to/redfish.md#requirements"
         )
     if not is_isolated and not parse_address(urlsplit(stack.factory).hostname or ""):
         raise LabError(

@@ -36,7 +36,7 @@ from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
-MANUAL = "docs/how-to/state.md#the-state-is-lost"
+_VM_MANUAL = "docs/how-to/state.md#virtual-machines"
 
 
 def read_secrets(topology: Topology, roster: Roster, credentials: Credentials) -> Bundle:
@@ -67,7 +67,7 @@ def _node_problems(configs: Sequence[RunningConfig]) -> Iterator[str]:
     if all(config.error for config in configs):
         yield "use a talosconfig of this cluster with the role os:admin, and check the route to the nodes"
     elif unread:
-        yield f"repair these nodes, or leave them out for now ({MANUAL}#a-node-is-down)"
+        yield "repair these nodes, or leave them out for now (docs/how-to/state.md#a-node-is-down)"
     for config in configs:
         if config.node.retire and not config.error:
             yield f"{label(config.node)}: still runs; remove its `retire` until the state is rebuilt"
@@ -84,7 +84,7 @@ def rebuild(target: PulumiStack, options: Options, talosconfig: Path, *, force: 
         print_result(f"the state of {stack.name} has a cluster, so there is nothing to rebuild")
         return 0
     if "foundation" in stack.config:
-        raise CliError(f"{stack.path.name} has a foundation, which cannot be imported; see {MANUAL}#virtual-machines")
+        raise CliError(f"{stack.path.name} has a foundation, which cannot be imported; see {_VM_MANUAL}")
     _require_subnet_of_forwards(stack, topology)
     _confirm(stack, target, topology, yes=options.yes)
     bundle = _read_through_gateway(target, topology, desired_machines(stack, topology).for_updates(), credentials)
@@ -92,7 +92,7 @@ def rebuild(target: PulumiStack, options: Options, talosconfig: Path, *, force: 
     if left := stack.format_findings(check_rebuildable(topology)):
         raise CliError(
             f"the machine secrets are saved, but the import needs these changes in {stack.path.name}; make them, and"
-            f" run this command again ({MANUAL}#virtual-machines)\n{left}"
+            f" run this command again ({_VM_MANUAL})\n{left}"
         )
     open_stack(stack, yes=True, may_create=False)  # recovers an attempt that was killed
     _forget_nodes(target, force=force)
@@ -125,7 +125,7 @@ def _require_subnet_of_forwards(stack: StackFile, topology: Topology) -> None:
     if topology.platform.forwards_need_state:
         raise CliError(
             f"the port forwards to the nodes and the import need these changes in {stack.path.name}; make them, remove"
-            f" platform.externalNetwork, and run this command again ({MANUAL}#virtual-machines)\n"
+            f" platform.externalNetwork, and run this command again ({_VM_MANUAL})\n"
             f"{stack.format_findings(check_rebuildable(topology))}"
         )
 
