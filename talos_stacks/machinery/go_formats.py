@@ -34,6 +34,8 @@ def parse_go_duration(text: str) -> int | None:
 
 def format_go_duration(nanoseconds: int) -> str:
     """Format a duration as Go does: 1h15m0s, 1.5s, 100ms."""
+    if not nanoseconds:
+        return "0s"
     sign, magnitude = ("-" if nanoseconds < 0 else ""), abs(nanoseconds)
     if magnitude < 10**9:
         unit = next(name for name in ("ms", "µs", "ns") if magnitude >= _UNITS[name])
