@@ -36,6 +36,7 @@ from talos_stacks.migration.sources.talhelper import read_talhelper
 from talos_stacks.migration.sources.talosctl import read_talosctl
 from talos_stacks.migration.sources.topf import read_topf
 from talos_stacks.migration.talos import ImportedCluster, NodeSpec
+from talos_stacks.migration.talos.machine import IPV4_HINT
 from talos_stacks.project import is_project
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
@@ -122,10 +123,16 @@ def import_source(options: ImportOptions, source: Source) -> int:
 
 def _parse_node(machine_type: str, text: str) -> NodeSpec:
     name, _, address = text.partition("=")
+    return NodeSpec(name, machine_type, _parse_address(address, text, "cp-01=10.0.0.11") if address else None)
+
+
+def _parse_address(address: str, argument: str = "", example: str = "10.0.0.11") -> IPv4Address:
     try:
-        return NodeSpec(name, machine_type, IPv4Address(address) if address else None)
+        return IPv4Address(address)
     except ValueError:
-        raise ValueError(f"{text!r} has no valid address; use the form cp-01=10.0.0.11") from None
+        if address.count(":") > 1:
+            raise ValueError(f"{address} is an IPv6 address; {IPV4_HINT}") from None
+        raise ValueError(f"{argument or address!r} has no valid address; use the form {example}") from None
 
 
 def _parse_version(text: str) -> Version:
@@ -135,6 +142,8 @@ def _parse_version(text: str) -> Version:
 
 
 def _format_report(imported: ImportedCluster, differences: Sequence[NodeDifference]) -> Iterator[str]:
+    moves = [f"{name}: {', '.join(files)}" for name, files in imported.moved_patches.items()]
+    yield from counted("patch files whose settings are under another name", "yellow", moves)
     yield from counted("waived, because the cluster already runs this way", "yellow", imported.waived)
     yield from counted("warnings", "yellow", imported.warnings)
     for description in dict.fromkeys(blank.description for blank in imported.blanks.values()):
@@ -152,6 +161,9 @@ def _to_json(result: StackImport) -> dict[str, Any]:
     return {
         "stack": result.stack,
         "files": dict(imported.files),
+        "movedPatches": secrets.mask_json(
+            [{"name": name, "files": files} for name, files in imported.moved_patches.items()]
+        ),
         "secrets": [MACHINE_SECRETS_KEY, *imported.secrets],
         "waived": secrets.mask_json([finding_json(finding) for finding in imported.waived]),
         "warnings": secrets.mask_json([finding_json(finding) for finding in imported.warnings]),
@@ -169,7 +181,7 @@ _CLUSTER_EXAMPLES = """examples:
 
 
 @_subcommand("cluster", "import from the running nodes", _CLUSTER_ABOUT, _CLUSTER_EXAMPLES)
-@click.argument("endpoint", type=IPv4Address, metavar="ADDRESS", help="the address of a control plane")
+@click.argument("endpoint", type=_parse_address, metavar="ADDRESS", help="the address of a control plane")
 @talosconfig_option
 @_import_options(with_machines=False)
 def import_cluster(options: ImportOptions, endpoint: IPv4Address) -> int:

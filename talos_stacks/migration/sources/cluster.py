@@ -14,6 +14,7 @@ from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.migration.sources.attributes import first_ipv4
 from talos_stacks.migration.sources.secrets import documents_in
 from talos_stacks.migration.talos import Machine, images_in
+from talos_stacks.migration.talos.machine import IPV4_HINT
 
 
 async def read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
@@ -28,7 +29,7 @@ async def read_machines(endpoint: IPv4Address, credentials: Credentials) -> list
     except KubernetesError as error:
         raise CliError(str(error)) from None
     if without_address := [name for name, ip in addresses.items() if ip is None]:
-        raise CliError(f"Node {without_address[0]} has no IPv4 address")
+        raise CliError(f"Node {without_address[0]} has no IPv4 address; {IPV4_HINT}")
     return list(await asyncio.gather(*(_read_machine(name, ip, credentials) for name, ip in addresses.items() if ip)))
 
 

@@ -3,10 +3,12 @@
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from ipaddress import IPv4Address
 from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
+from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.core.trees import children, walk
 from talos_stacks.findings import format_path
 from talos_stacks.machinery import ConfigError, parse_configuration
@@ -60,6 +62,9 @@ def machines_in(resources: Sequence[Attributes]) -> list[Machine]:
 
 
 def _machines_of(kind: str, resources: Sequence[Attributes]) -> Iterator[Machine]:
+    # An endpoint forwards requests to other nodes, so it is a node's own only if every node has a different one.
+    endpoints = [_endpoint(values) for values in instances_of(kind, resources)]
+    has_own_endpoints = None not in endpoints and len(set(endpoints)) == len(endpoints)
     for resource in (resource for resource in resources if resource["type"] == kind):
         for instance in (instance for instance in resource["instances"] if not instance.get("deposed")):
             source, attributes = address_of(resource, instance), instance["attributes"]
@@ -69,7 +74,7 @@ def _machines_of(kind: str, resources: Sequence[Attributes]) -> Iterator[Machine
                 configuration = parse_configuration(attributes["machine_configuration"])
             except ConfigError as error:
                 raise CliError(f"{source}: {error}") from None
-            yield Machine(
+            machine = Machine(
                 source,
                 configuration,
                 said_address=first_ipv4(attributes.get("node")),
@@ -77,6 +82,14 @@ def _machines_of(kind: str, resources: Sequence[Attributes]) -> Iterator[Machine
                 running_installer=attributes.get("image") or "",
                 patches=tuple(SourcePatch("", text) for text in attributes.get("config_patches") or ()),
             )
+            if has_own_endpoints and not machine.address and str(_endpoint(attributes)) not in configuration.vips:
+                machine = replace(machine, said_address=_endpoint(attributes))
+            yield machine
+
+
+def _endpoint(attributes: Attributes) -> IPv4Address | None:
+    """Return the address that the provider connects to, unless a forwarded port shows that it is a gateway's."""
+    return first_ipv4(str(attributes.get("endpoint") or attributes.get("node")).removesuffix(f":{TALOS_API_PORT}"))
 
 
 def _label(resource: Attributes, instance: Attributes) -> str:
@@ -160,11 +173,12 @@ def secrets_of(resource: StateResource) -> Iterator[Secret]:
     for patch in _secret_patches(resource):
         yield from ((f"{resource.name}:{name}", value) for name, value in protected_values(documents_in(patch)))
     for values in (resource.inputs, resource.outputs):
+        addresses = [("node",)] if first_ipv4(reveal(values.get("node"))) else [("node",), ("endpoint",)]
         for path, value in walk(values):
             text = reveal(value) if is_secret(value) else None
             is_line = isinstance(text, str) and "\n" not in text.strip()
             # The other secrets of the Talos provider are the machine secrets, which every import encrypts.
-            if is_line and (resource.package != "talos" or path == ("node",)):
+            if is_line and (resource.package != "talos" or path in addresses):
                 yield f"{resource.name}:{format_path(path)}", str(text)
 
 

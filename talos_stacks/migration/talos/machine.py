@@ -20,6 +20,7 @@ from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.images import OFFICIAL_INSTALLER
 
+IPV4_HINT = "a stack reaches its nodes over IPv4, so give each node an IPv4 address before the import"
 _IPV4 = re.compile(r"([0-9]{1,3}\.){3}[0-9]{1,3}")
 
 
@@ -240,14 +241,17 @@ class Machine:
             yield Finding(location, "has no hostname", "pass --control-plane NAME=ADDRESS or --worker NAME=ADDRESS")
         if self.is_control_plane:
             yield from self._cluster_errors()
-        if not self.address:
-            label, static = self.name or "NAME", self.addresses[1:]
+        if self.address:
+            return
+        label, static = self.name or "NAME", self.addresses[1:]
+        option = f"--{'control-plane' if self.is_control_plane else 'worker'} {label}=ADDRESS"
+        known = static or [_endpoint_host(self.configuration)]
+        if all(":" in address for address in known):
+            hint = f"{IPV4_HINT}; if the node already has one, pass {option}"
+            yield Finding(location, f"{label} has only IPv6 addresses in its config", hint)
+        else:
             doubt = f" that is clearly its main one (it has {join_names(static)})" if static else ""
-            yield Finding(
-                location,
-                f"{label} has no static address{doubt}",
-                f"pass --control-plane {label}=ADDRESS or --worker {label}=ADDRESS",
-            )
+            yield Finding(location, f"{label} has no static address{doubt}", f"pass {option}")
 
     def path_of(self, *field: str) -> str:
         """Return where this machine's config has a v1alpha1 field, for a message."""

@@ -20,7 +20,7 @@ from talos_stacks.migration.talos.derive_patches import DISKS, difference
 from talos_stacks.migration.talos.machine import Machine
 from talos_stacks.migration.talos.node_templates import Bindings, NodeData
 from talos_stacks.migration.talos.sharing import STEPS, Needs, Sharing, with_ignored_settings
-from talos_stacks.migration.talos.topics import ALL, GENERAL, WITHOUT, Placed, Scope, split_by_topic
+from talos_stacks.migration.talos.topics import ALL, GENERAL, WITHOUT, Placed, Scope, split_by_topic, topic_of_file
 from talos_stacks.migration.talos.units import Key, Share, units_of
 from talos_stacks.migration.talos.writing import PatchWriter, SecretCollector
 from talos_stacks.topology import Topology
@@ -125,6 +125,19 @@ class PatchFiles:
     """The written files, by their path in the project."""
     _sections: dict[str, Section] = field(default_factory=dict, init=False)
     """The content of each file before any were joined."""
+    _joined: dict[str, str] = field(default_factory=dict, init=False)
+    """The file that each joined file became a part of."""
+
+    @property
+    def moved(self) -> dict[str, list[str]]:
+        """The files that have the settings of a source patch without its name, by that name."""
+        moved: dict[str, set[str]] = {}
+        for own, section in self._sections.items():
+            file = self._joined.get(own, own)
+            for patch in (source.patch for placed in section.settings for source in placed.sources if source):
+                if patch.name and not file.endswith(f"-{topic_of_file(patch.stem)}.yaml.j2"):
+                    moved.setdefault(patch.name, set()).add(file)
+        return {name: sorted(files) for name, files in sorted(moved.items())}
 
     @property
     def exclusions(self) -> dict[str, tuple[str, ...]]:
@@ -192,6 +205,8 @@ class PatchFiles:
         self._replace_files(joined)
         if [ours for _, ours, _ in self.render(topology)] != configs:
             self._replace_files(separate)
+        else:
+            self._joined = {file: join.file for join in joins for file in join.replaced}
 
     def _text(self, section: Section, topology: Topology) -> str:
         return PatchWriter(section.scope.condition(topology.name), self.secrets).text(section.settings)
@@ -224,7 +239,7 @@ class PatchFiles:
             yield NodeFacts(topology, node), ours, theirs
 
     def _redefines(self, scope: Scope, share: Share) -> bool:
-        """Return whether a folder already has a named document of a unit, which `check` allows only once."""
+        """Return whether a folder already has a named document of a unit, whose keys `check` allows only once."""
         titles = {setting.title for setting in share.unit.added if "/" in setting.title}
         files = (own.settings for file, own in self._sections.items() if file.startswith(f"patches/{scope.folder}/"))
         return any(placed.setting.title in titles for own in files for placed in own)

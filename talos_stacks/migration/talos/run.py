@@ -137,6 +137,8 @@ class ImportedCluster:
     """The known secrets that the files have in plaintext, because the stack file needs them, each with its key."""
     filled_cluster: Mapping[str, Any] = field(default_factory=dict, repr=False)
     """The stack file's ``cluster``, with placeholders for the blanks."""
+    moved_patches: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The files that have the settings of a source patch without its name, by that name."""
 
 
 def import_cluster(
@@ -233,6 +235,7 @@ class _Import:
             tuple(warnings),
             exposed,
             with_placeholders(cluster),
+            self._patches.moved,
         )
 
     def _load(self, cluster: dict[str, Any]) -> Topology:

@@ -158,7 +158,7 @@ def _place(share: Share, machines: Sequence[Machine]) -> Iterator[Placed]:
     entries = []
     for setting in [part for added in unit.added for part in _entries(added)] or unit.removed:
         sources = [source_of(setting, machine.patches) for machine in share.holders]
-        topics = {_topic_of_file(source.patch.stem) for source in sources if source}
+        topics = {topic_of_file(source.patch.stem) for source in sources if source}
         entries.append(Placed(setting, topics.pop() if len(topics) == 1 and not topics & unnamed else "", sources))
     topic = next((entry.topic for entry in entries if entry.topic), "")
     if unit.settings[0].path not in APPENDED_LISTS:
@@ -236,8 +236,8 @@ def _topic(setting: PatchSetting) -> str:
     return _slug(own)
 
 
-def _topic_of_file(stem: str) -> str:
-    """Return no topic for a name without letters, such as a node's address."""
+def topic_of_file(stem: str) -> str:
+    """Return the topic for a file's name. A name without letters, such as a node's address, has none."""
     topic = _slug(re.sub(r"^[0-9]+[-_]", "", stem))
     return topic if re.search("[a-z]", topic) else ""
 

@@ -143,3 +143,17 @@ def test_patch_of_a_role_stays_with_that_role(
 ) -> None:
     assert main([*write_project(tool, project, tmp_path, monkeypatch).arguments, "--stack=a", "--output=json"]) == 0
     assert "# no swap yet" in json.loads(capsys.readouterr().out)["files"]["patches/controlplane/71-prod-swap.yaml.j2"]
+
+
+def test_report_says_where_the_settings_of_a_renamed_file_are(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    texts = {"patches/tuning.yaml": TUNING, "patches/all.yaml": MODULE.format("nbd")}
+    write(tmp_path, {"out/cp-1.yaml": configurations(ExampleCluster(all=tuple(texts.values())))["cp-1"], **texts})
+    arguments = ["import", "talosctl", str(tmp_path / "out"), "--stack=a"]
+    assert main([*arguments, "--output=json"]) == 0
+    result = json.loads(capsys.readouterr().out)
+    (moved,) = result["movedPatches"]
+    assert moved == {"name": "all.yaml", "files": [file for file, text in result["files"].items() if "nbd" in text]}
+    assert main(arguments) == 0
+    assert f"under another name: 1\n  all.yaml: {moved['files'][0]}\n" in capsys.readouterr().out
