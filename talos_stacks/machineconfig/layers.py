@@ -1,5 +1,6 @@
 """The layers of patches/, in merge order: all, machine type, role, zone, platform, stack, node. Checks the layout."""
 
+import math
 import os
 import re
 import stat
@@ -21,10 +22,10 @@ _TOP_FOLDERS = ("all", "controlplane", "worker", "role", "zone", "platform", "st
 ANY_ROLE_FOLDERS = ("all", "zone", "platform", "stack")
 """The layers that reach a worker, if not today then as soon as there is one."""
 _LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/, stack/<stack>/ or node/<name>/"
-_PATCH_NAME = re.compile(r"[0-9]{2}-[a-z0-9]+(?:-[a-z0-9]+)*\.yaml(?:\.j2)?")
-_PATCH_NAME_HINT = (
-    "name it NN-name.yaml or NN-name.yaml.j2, such as 80-sysctls.yaml; built-in patches have numbers below 70"
-)
+_PATCH_NAME = re.compile(r".+\.(?i:yaml|yml|json|patch)(?:\.j2)?")
+_PATCH_NAME_HINT = "end its name with .yaml, or with .yaml.j2 for a Jinja template; if it is no patch, move it away"
+_NUMBER = re.compile(r"[0-9]+(?![0-9A-Za-z]|\.[0-9])")
+"""The number that orders a patch. Names such as 10gbe.yaml and 10.0.0.11.yaml have none."""
 _IGNORED = re.compile(r"\..*|__pycache__.*|.*~|#.*#|(?i:Thumbs\.db|desktop\.ini|.*:Zone\.Identifier)", re.DOTALL)
 """Hidden files, the backups and autosave files of editors, and the files that Windows and WSL leave in folders."""
 _MANIFEST_NAME = re.compile(r"[a-z0-9][a-z0-9-]*\.yaml(?:\.j2)?")
@@ -52,12 +53,18 @@ def layer_folders(topology: Topology, node: Node) -> tuple[str, ...]:
     return ("all", node.machine_type, f"role/{node.role}", *zone, *specific)
 
 
-def patch_files_in(root: Path, folder: str) -> tuple[Path, ...]:
-    """Return the patches in one folder, sorted by name and so by their number. A missing folder has none.
+def merge_order(source: str) -> tuple[float, str]:
+    """Return the sort key of a file in its folder: by number, then those without a number, and ties by name.
 
-    Manifests have no numbers, because they are applied to Kubernetes in a different order.
+    Manifests are sorted by name alone, because they are applied to Kubernetes in a different order.
     """
-    paths = (path for path in _entries(root / folder) if _name_pattern(folder).fullmatch(path.name))
+    number = None if source.startswith(f"{MANIFESTS}/") else _NUMBER.match(source.rpartition("/")[2])
+    return int(number[0]) if number else math.inf, source
+
+
+def patch_files_in(root: Path, folder: str) -> tuple[Path, ...]:
+    """Return the patches in one folder. A missing folder has none."""
+    paths = (path for path in _entries(root / folder) if _is_valid_name(folder, path.name))
     return tuple(path for path in paths if not _access_error(root, path) and path.is_file())
 
 
@@ -68,15 +75,16 @@ def disabling_files(root: Path, folder: str) -> tuple[Path, ...]:
 
 def check_folder(root: Path, folder: str) -> Iterator[Finding]:
     """Report the entries of a folder that would be silently ignored."""
-    pattern = _name_pattern(folder)
+    kind, hint = (
+        ("manifest", _MANIFEST_NAME_HINT) if folder.startswith(f"{MANIFESTS}/") else ("patch", _PATCH_NAME_HINT)
+    )
     for path in _entries(root / folder):
         location = _location(root, path)
         if error := _access_error(root, path):
             yield Finding(location, *error)
         elif path.is_dir():
             yield Finding(location, "nested folders are not read", "move its files to the parent folder")
-        elif not pattern.fullmatch(path.name.removesuffix(DISABLED)):
-            kind, hint = ("patch", _PATCH_NAME_HINT) if pattern is _PATCH_NAME else ("manifest", _MANIFEST_NAME_HINT)
+        elif path.suffix != ".md" and not _is_valid_name(folder, path.name.removesuffix(DISABLED)):
             yield Finding(location, f"{path.name} is not a valid {kind} name", _schematic_hint(path) or hint)
 
 
@@ -144,8 +152,9 @@ def _nodes_with_unique_image(topology: Topology) -> list[Node]:
     return [node for node in topology.nodes if node.image != DEFAULT_IMAGE and count[node.image] == 1]
 
 
-def _name_pattern(folder: str) -> re.Pattern[str]:
-    return _MANIFEST_NAME if folder.startswith(f"{MANIFESTS}/") else _PATCH_NAME
+def _is_valid_name(folder: str, name: str) -> bool:
+    pattern = _MANIFEST_NAME if folder.startswith(f"{MANIFESTS}/") else _PATCH_NAME
+    return name.isprintable() and pattern.fullmatch(name) is not None
 
 
 def _location(root: Path, path: Path) -> Location:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, lru_cache
 
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
-from talos_stacks.findings import Finding
+from talos_stacks.findings import Finding, Path
 from talos_stacks.machinery.documents import V1ALPHA1_KIND
 from talos_stacks.machinery.yaml.entries import PATCH, Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode
@@ -101,11 +101,10 @@ class PatchDocument:
         return self.is_mapping and not self.kind
 
     @cached_property
-    def only_deletes(self) -> bool:
-        """Whether the document has deletions and sets nothing."""
-        header = [("apiVersion",), ("kind",), ("name",)] if self.kind else []
-        values = [entry for entry in self.entries if not (entry.pairs or entry.items or entry.path in header)]
-        return deletes_document(self) or (bool(values) and all(entry.path[-1:] == (PATCH,) for entry in values))
+    def changes(self) -> tuple[tuple[Path, bool], ...]:
+        """The path of each value that the document sets or deletes, and whether it deletes. A list is one value."""
+        header = (("apiVersion",), ("kind",), ("name",)) if self.kind else (("version",),)
+        return tuple(change for change in _changes(self.root) if change[0] not in header) if self.root.keys else ()
 
     @property
     def qualified_name(self) -> str:
@@ -131,6 +130,15 @@ def _duplicate_keys(entries: Iterable[Entry]) -> Iterator[tuple[Entry, int]]:
             if child.path[-1] in first:
                 yield child, first[child.path[-1]]
             first.setdefault(child.path[-1], child.line)
+
+
+def _changes(entry: Entry) -> Iterator[tuple[Path, bool]]:
+    if entry.get(PATCH) is not None or not (entry.keys or entry.items):
+        yield entry.path, entry.get(PATCH) is not None
+        return
+    yield from ((entry.path, item.get(PATCH) is not None) for item in entry.items)
+    for child in entry.keys:
+        yield from _changes(child)
 
 
 def _document(root: Entry) -> PatchDocument:

@@ -18,6 +18,7 @@ from talos_stacks.machineconfig.layers import (
     check_root,
     disabling_files,
     layer_folders,
+    merge_order,
     patch_files_in,
 )
 from talos_stacks.machineconfig.model import project_path
@@ -45,7 +46,7 @@ class Sources:
     findings_in: Callable[[str], tuple[Finding, ...]]
     """Return the errors in the layout of one folder."""
     files: Callable[[str], tuple[tuple[Path, str], ...]]
-    """Return the path and source of each patch that applies in one folder, sorted by name."""
+    """Return the path and source of each patch that applies in one folder, in merge order."""
     own_files: Callable[[str], dict[str, Path]]
     """Return the project's own patches in one folder, by source."""
     disabled_in: Callable[[str], Mapping[str, str]]
@@ -160,7 +161,7 @@ class Sources:
         built_in = ((source, path) for source, path in self._built_in.items() if _folder_of(source) == folder)
         inherited = {source: path for source, path in built_in if not self.is_replaced(source)}
         disabled = self.disabled_in(folder)
-        merged = sorted((self.own_files(folder) | inherited).items())
+        merged = sorted((self.own_files(folder) | inherited).items(), key=lambda file: merge_order(file[0]))
         return tuple((path, source) for source, path in merged if patch_id(source) not in disabled)
 
     def _disabled(self, folder: str) -> Mapping[str, str]:

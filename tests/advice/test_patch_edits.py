@@ -161,3 +161,63 @@ def test_template_that_is_null_for_one_node_keeps_its_settings_for_the_others(ro
     assert "(w1): contains only null; remove the null" in findings(root)
     write(root, {"all/70-x.yaml.j2": template % ""})
     assert settings(root)["machine.env.A"] == "b"
+
+
+@pytest.mark.parametrize("versions", [IN_FIELDS, DEFAULT])
+@pytest.mark.parametrize(
+    ("operation", "word", "is_set"),
+    [
+        ("{op: remove, path: /cluster/apiServer/admissionControl}", "PodSecurity", False),
+        ("{op: add, path: /machine/sysctls, value: {vm.swappiness: '10'}}", "vm.swappiness", True),
+        ("{op: add, path: /machine/certSANs/-, value: 'fd00::7'}", "fd00::7", True),
+        ("{op: add, path: /machine/kubelet/extraConfig/maxPods, value: 217}", "217", True),
+    ],
+)
+def test_json_patch_is_replaced_by_the_patch_in_the_hint(root, versions, operation, word, is_set):
+    assert (word in str(settings(root, versions=versions))) != is_set
+    write(root, {"controlplane/a.yaml": f"[{operation}]\n"})
+    text = named_in(findings(root, versions=versions), r"strategic merge patch: (.*) \[json-patch\]")
+    write(root, {"controlplane/a.yaml": text.replace(", then a line with ---, then ", "\n---\n")})
+    assert (word in str(settings(root, versions=versions))) == is_set
+
+
+@pytest.mark.parametrize(
+    "operation",
+    [
+        "{op: add, path: /machine/registries/config/a.example.net/auth/password, value: hush}",
+        "{op: replace, path: /machine/certSANs, value: [hush]}",
+        "{op: remove, path: /cluster/apiServer/admissionControl/0}",
+    ],
+)
+def test_json_patch_with_a_secret_or_without_an_equivalent_is_sent_to_the_merge_rules(root, operation):
+    write(root, {"controlplane/a.yaml": f"[{operation}]\n"})
+    assert "#merge-rules" in findings(root) and "hush" not in findings(root)
+
+
+@pytest.mark.parametrize(
+    ("versions", "text"),
+    [
+        (IN_FIELDS, "cluster: {apiServer: {admissionControl: {$$patch: delete}}}"),
+        (IN_FIELDS, "cluster: {apiServer: {admissionControl: [{name: PodSecurity, $$patch: delete}]}}"),
+        (IN_FIELDS, "cluster: {apiServer: {admissionControl: {\\$patch: delete}}}"),
+        (DEFAULT, "{apiVersion: v1alpha1, kind: KubeAdmissionControlConfig, name: PodSecurity, $$patch: delete}"),
+    ],
+)
+def test_escaped_directive_deletes_once_it_is_respelled(root, versions, text):
+    write(root, {"controlplane/a.yaml": text})
+    (line,) = findings(root, versions=versions).splitlines()
+    wrong, right = named_in(line, r": (\S+) is not a directive"), named_in(line, r"write (\S+) instead")
+    write(root, {"controlplane/a.yaml": text.replace(wrong, right)})
+    assert "PodSecurity" not in str(settings(root, versions=versions))
+
+
+@pytest.mark.parametrize("flag", ["false", "true"])
+def test_mirror_path_without_v2_warns_once_wherever_it_is_set(root, flag):
+    host = "https://harbor.example.net"
+    assert findings(root, network__registryMirrors={"docker.io": [f"{host}/hub"]}).count("without /v2") == 1
+    text = "machine: {registries: {mirrors: {docker.io: {endpoints: ['%s'], overridePath: %s}}}}"
+    write(root, {"all/a.yaml": text % (f"{host}/hub", flag)})
+    message = findings(root)
+    for pattern, new_flag in ((r"use the path (\S+),", flag), (r"or (\S+) with overridePath: true", "true")):
+        write(root, {"all/a.yaml": text % (host + named_in(message, pattern), new_flag)})
+        assert "mirror" not in findings(root)

@@ -21,19 +21,19 @@
           vm.max_map_count: "2"
 - rule: mapping
   line: >-
-    patches/worker/70-x.yaml:1 (w1): is not a mapping; write it as a strategic merge patch, such as machine:
-    {install: {disk: /dev/vda}} [mapping]
+    patches/worker/70-x.yaml:1 (w1): is not a mapping; write it as a strategic merge patch, which deletes with
+    $patch: delete; see docs/how-to/patches.md#merge-rules [mapping]
   files:
     worker/70-x.yaml: |
       just text
 - rule: json-patch
   line: >-
     patches/worker/70-x.yaml:1 (w1): is a JSON patch, which Talos cannot apply to the multi-document configs of
-    contract v1.12 and later (using $CONTRACT); write it as a strategic merge patch, such as machine: {install:
-    {disk: /dev/vda}} [json-patch]
+    contract v1.12 and later (using $CONTRACT); write it as a strategic merge patch: {machine: {certSANs:
+    [a.example.net]}} [json-patch]
   files:
     worker/70-x.yaml: |
-      [{"op": "replace", "path": "/machine/install/disk", "value": "/dev/vda"}]
+      [{"op": "add", "path": "/machine/certSANs/-", "value": "a.example.net"}]
 - rule: kind-and-version
   line: >-
     patches/worker/70-x.yaml:1 (w1): TimeSyncConfig has no apiVersion; add apiVersion: v1alpha1 [kind-and-version]
@@ -1127,6 +1127,14 @@
   files:
     all/70-x.yaml: |
       machine: {certSANs: [0.0.0.0]}
+- rule: mirror-path-v2
+  warns: true
+  line: >-
+    patches/all/70-x.yaml:1 (cp1, w1): mirror harbor.example.net of quay.io has a path without /v2; use the path
+    /hub/v2, or /v2/hub with overridePath: true, as the mirror's documentation says [mirror-path-v2]
+  files:
+    all/70-x.yaml: |
+      machine: {registries: {mirrors: {quay.io: {endpoints: [https://harbor.example.net/hub]}}}}
 - rule: mirror-path-twice
   warns: true
   line: >-

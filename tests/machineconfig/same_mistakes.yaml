@@ -331,6 +331,8 @@ file-syntax-guess:
   - fields: "machine: {udev: {rules: ['KERNEL==sda']}}"
 mirror-path:
   - fields: "machine: {registries: {mirrors: {ghcr.io: {endpoints: ['https://a.example.net'], overridePath: true}}}}"
+mirror-path-v2:
+  - fields: "machine: {registries: {mirrors: {ghcr.io: {endpoints: ['https://a.example.net/ghcr']}}}}"
 mirror-path-twice:
   - fields: "machine: {registries: {mirrors: {ghcr.io: {endpoints: ['https://a.example.net/v2/ghcr']}}}}"
 unused-credential:

@@ -94,8 +94,10 @@ def test_duplicate_document_in_one_file_is_rejected(tmp_path: Path) -> None:
     )
 
 
-def test_two_v1alpha1_documents_in_one_file_are_rejected(tmp_path: Path) -> None:
-    (line,) = patch_check_lines(stack(), with_patches(tmp_path, {"all/70-x.yaml": "machine: {}\n---\ncluster: {}\n"}))
+def test_two_v1alpha1_documents_in_one_file_are_rejected_before_talos_1_14(tmp_path: Path) -> None:
+    root = with_patches(tmp_path, {"all/70-x.yaml": "machine: {}\n---\ncluster: {}\n"})
+    assert patch_check_lines(stack(), root) == []
+    (line,) = patch_check_lines(stack(versions=OLD), root)
     assert "the v1alpha1 document is already defined" in line
 
 

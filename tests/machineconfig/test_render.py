@@ -202,12 +202,23 @@ def test_editor_backup_is_ignored(tmp_path: Path, name: str) -> None:
     assert [patch.text for patch in rendered(stack(), "cp1", tmp_path)] == ["machine: {}\n"]
 
 
-@pytest.mark.parametrize("name", ["network.yaml", "1-network.yaml", "10-network.yml", "10_network.yaml", "10-Net.yaml"])
+def test_patches_apply_by_number_and_then_by_name(tmp_path: Path) -> None:
+    numbered = ["1-a.yaml", "09_b.yml", "10-Net.yaml", "10-net.yaml.j2", "70.yaml", "99.last.yaml", "100-a.yaml"]
+    others = ["10.0.0.11.yaml", "10gbe.yaml", "CNI.YAML", "a b.json", "cp.patch", "dns.patch.yaml", "my_disk.yml.j2"]
+    write(tmp_path, {f"all/{name}": "machine: {}\n" for name in (*others, *numbered, "README.md")})
+    write(tmp_path, {"controlplane/00-a.yaml": "machine: {}\n"})
+    expected = [*(f"all/{name}" for name in (*numbered, *others)), "controlplane/00-a.yaml"]
+    assert [patch.source for patch in rendered(stack(), "cp1", tmp_path)] == expected
+
+
+@pytest.mark.parametrize("name", ["network", "10-a.yaml.bak", "a.yaml.orig", "a.yaml.tpl", "a.j2", "a\x1b.yaml"])
 def test_invalid_patch_name_is_rejected(tmp_path: Path, name: str) -> None:
     write(tmp_path, {f"all/{name}": "machine: {}\n"})
     (finding,) = render_errors(stack(), "cp1", tmp_path)
     assert finding.message == f"{name} is not a valid patch name"
-    assert "NN-name.yaml" in finding.hint
+    assert "end its name with .yaml" in finding.hint
+    (tmp_path / "all" / name).rename(tmp_path / "all/a.yaml")
+    assert len(rendered(stack(), "cp1", tmp_path)) == 1
 
 
 def test_unknown_folder_is_rejected(tmp_path: Path) -> None:

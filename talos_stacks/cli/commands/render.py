@@ -1,6 +1,7 @@
 """`talos-stacks render`: write each node's patches and machine config to a directory."""
 
 import json
+import re
 import signal
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
@@ -211,7 +212,7 @@ def _placeholder_paths(section: SectionOrigins) -> frozenset[DocumentPath]:
 def patch_files(patches: tuple[Patch, ...]) -> Iterator[tuple[str, Patch]]:
     """Yield each patch with its file name, numbered in the order in which the patches apply."""
     for number, patch in enumerate(patches, 1):
-        yield f"{number:02}-{patch.source.replace('/', '-').removesuffix('.j2')}", patch
+        yield f"{number:02}-{re.sub('[/ ]', '-', patch.source).removesuffix('.j2')}", patch
 
 
 def _output_folder(options: RenderOptions, stack: str) -> Path:

@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.model import PATCH, Entry, deletes_document
 from talos_stacks.machineconfig.paths import format_config_path
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS, conflicting_fields
+from talos_stacks.machinery.contract import generator_release
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, v1alpha1_field_of
@@ -28,7 +29,7 @@ from talos_stacks.machinery.moved_fields import (
     SIGNING_ALGORITHMS,
     MovedField,
 )
-from talos_stacks.machinery.releases.talos_features import uses_documents
+from talos_stacks.machinery.releases.talos_features import merges_sequentially, uses_documents
 from talos_stacks.machinery.values import get
 
 Advice = str | Callable[[Entry], str]
@@ -286,27 +287,34 @@ def _entries_at(node_patches: NodePatches, field: tuple[str, ...]) -> Iterator[t
 
 
 def check_duplicate_documents(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject a document that appears twice in one file, or a named document that appears twice in one patch layer.
+    """Reject a named document whose key is set twice in a layer, and before Talos 1.14 a document twice in a file.
 
-    Documents in different layers are merged. A document that only deletes may precede one that sets the values.
+    Documents in different layers are merged. A key that was deleted may be set again.
     The imported patches count as a layer of their own, because such a file may apply to only some of the nodes.
     """
-    files: dict[tuple[str, str, str], PatchPart] = {}
-    levels: dict[tuple[str, bool, str, str], PatchPart] = {}
+    may_repeat = merges_sequentially(
+        generator_release(node_patches.topology.versions.contract, str(node_patches.talos))
+    )
+    files: dict[tuple[str, str], PatchPart] = {}
+    layers: dict[tuple[str, bool, str], dict[Path, PatchPart]] = {}
     for part in node_patches.parts:
         document = part.document
-        if not document.is_mapping or document.only_deletes:
-            continue
-        file_key = (part.patch.source, document.kind, document.name)
-        is_imported = is_imported_patch(node_patches.topology, part.patch.source)
-        level_key = (part.layer, is_imported, document.kind, document.name)
-        other = files.get(file_key) or (levels.get(level_key) if document.name else None)
+        written = [path for path, is_deleted in document.changes if not is_deleted]
+        other = None
+        if document.name:
+            is_imported = is_imported_patch(node_patches.topology, part.patch.source)
+            key = (part.layer, is_imported, document.qualified_name)
+            deleted = [path for path, is_deleted in document.changes if is_deleted]
+            earlier = {path: one for path, one in layers.get(key, {}).items() if not is_within(path, *deleted)}
+            other = next((earlier[path] for path in written if path in earlier), None)
+            layers[key] = dict.fromkeys(written, part) | earlier
+        if written and not may_repeat:
+            first = files.setdefault((part.patch.source, document.qualified_name), part)
+            other = other if first is part else first
         # One chart file is split into several patches.
         if other is not None and (other.patch is part.patch or other.patch.source != part.patch.source):
             message = f"{document.title} is already defined in this layer, at {other.location}"
             yield node_patches.finding(part, None, message, "merge the two documents")
-        files.setdefault(file_key, part)
-        levels.setdefault(level_key, part)
 
 
 def check_conflicting_kinds(node_patches: NodePatches) -> Iterator[Finding]:

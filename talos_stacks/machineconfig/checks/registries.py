@@ -68,6 +68,17 @@ def check_doubled_mirror_path(final: FinalConfig) -> Iterator[Finding]:
             yield final.finding(message, "set overridePath: true for it", title=mirror.title, path=mirror.path)
 
 
+def check_mirror_path_v2(final: FinalConfig) -> Iterator[Finding]:
+    """Warn about a mirror path without /v2 in a patch, as in the stack file, because registries differ in its place."""
+    in_stack_file = final.topology.site_of(final.node).registry_mirrors
+    for mirror in _endpoints(final):
+        path = _path(mirror.url)
+        if path and "v2" not in path.split("/") and mirror.url not in in_stack_file.get(mirror.registry, ()):
+            message = f"mirror {_host(mirror.url)} of {mirror.registry} has a path without /v2"
+            hint = f"use the path /{path}/v2, or /v2/{path} with overridePath: true, as the mirror's documentation says"
+            yield final.finding(message, hint, title=mirror.title, path=mirror.path)
+
+
 def _is_inside_v2(url: str) -> bool:
     *above, last = _path(url).split("/")
     return "v2" in above and last != "v2"

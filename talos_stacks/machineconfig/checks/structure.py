@@ -1,13 +1,14 @@
 """Check that a patch is YAML that Talos can read, with the kinds, keys and value types of the node's release."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import copy
 from dataclasses import replace
 from functools import lru_cache
 
 from talos_stacks.findings import Finding, Location, Path, format_path, nearest
 from talos_stacks.machineconfig.checks.contract_format import CONFLICTING_FIELDS, fields_replaced_by
+from talos_stacks.machineconfig.checks.json_patch import MERGE_PATCH_HINT, is_json_patch
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.layers import MANIFESTS
 from talos_stacks.machineconfig.link_settings import INTERFACES
@@ -20,7 +21,6 @@ from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.patches import read_patch
 from talos_stacks.machinery.releases.compatibility import NEXT_TALOS
-from talos_stacks.machinery.releases.talos_features import uses_hostname_document
 from talos_stacks.machinery.structure import (
     DOCUMENTS,
     V1ALPHA1,
@@ -36,10 +36,15 @@ from talos_stacks.machinery.structure import (
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode
 from talos_stacks.topology.hints import SCHEMATIC_HINT
 
-_FRAGMENT_HINT = "write it as a strategic merge patch, such as machine: {install: {disk: /dev/vda}}"
+_DIRECTIVE = re.compile(r"[\\$]*\$patch", re.IGNORECASE)
+"""Matches $patch, also as it is escaped for tools that substitute variables, such as talhelper."""
 _TEMPLATE = re.compile(r"\{\{[-+]?\s*(?:(?:secret|include)\s*\(|(?:node|cluster|facts)\.)|\{%[-+]?\s*(?:if|for|set)\b")
 """Matches template syntax: a secret or include call, a known variable, or a statement."""
-_SCHEMATIC_PATHS = (("customization",), ("overlay",), ("schematic",))
+_OTHER_FILE_HINTS: Mapping[Path, str] = {
+    **dict.fromkeys((("customization",), ("overlay",), ("schematic",)), SCHEMATIC_HINT),
+    ("sops",): "decrypt the file, and replace its secrets as in docs/how-to/secrets.md#use-a-secret-in-a-patch",
+}
+"""The top-level keys of files that are not plain patches."""
 _KIND_SUFFIX = "Config"
 _LINK_KINDS = ("BridgeConfig", "DummyLinkConfig", "WireguardConfig", "DHCPv4Config", "DHCPv6Config")
 _VIP_KINDS = ("Layer2VIPConfig", "HCloudVIPConfig")
@@ -86,20 +91,8 @@ def check_mapping(node_patches: NodePatches) -> Iterator[Finding]:
             hint = "remove the null; an empty patch is skipped"
             yield Finding(_location(node_patches, patch, None), "contains only null", hint)
     for part in node_patches.parts:
-        if not part.document.is_mapping and not _is_json_patch(part):
-            yield node_patches.finding(part, None, "is not a mapping", _FRAGMENT_HINT)
-
-
-def check_json_patch(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject a JSON patch from contract v1.12 on, because Talos cannot apply one to a multi-document config."""
-    contract = node_patches.topology.versions.contract
-    for part in node_patches.parts:
-        if _is_json_patch(part) and uses_hostname_document(contract):
-            message = (
-                f"is a JSON patch, which Talos cannot apply to the multi-document configs of contract"
-                f" {uses_hostname_document.contract} and later (using {contract})"
-            )
-            yield node_patches.finding(part, None, message, _FRAGMENT_HINT)
+        if not part.document.is_mapping and not is_json_patch(part):
+            yield node_patches.finding(part, None, "is not a mapping", MERGE_PATCH_HINT)
 
 
 def check_kind_and_version(node_patches: NodePatches) -> Iterator[Finding]:
@@ -127,11 +120,6 @@ def _is_empty(text: str) -> bool:
 
 def _location(node_patches: NodePatches, patch: Patch, line: int | None) -> Location:
     return Location(patch.file, patch.line(line), nodes=(node_patches.node.name,))
-
-
-def _is_json_patch(part: PatchPart) -> bool:
-    items = part.document.root.items
-    return bool(items) and all(item.get("op") is not None and item.get("path") is not None for item in items)
 
 
 def struct_of(document: PatchDocument) -> Struct | None:
@@ -187,7 +175,7 @@ def without_deletions(node: Node) -> Node | None:
 def _without_directives(node: Node) -> Node:
     """Return a node without its ``$patch`` keys. A map that had no other keys becomes null."""
     if isinstance(node, MappingNode):
-        pairs = [(key, _without_directives(value)) for key, value in node.value if getattr(key, "value", "") != PATCH]
+        pairs = [(key, _without_directives(value)) for key, value in node.value if not _is_directive(key)]
         return _copy(node, pairs) or ScalarNode(PLAIN, "null", node.start_mark, node.end_mark)
     if isinstance(node, SequenceNode):
         return _copy(node, [_without_directives(item) for item in node.value]) or node
@@ -209,7 +197,11 @@ def _keys(node: MappingNode) -> list[str]:
 
 
 def _is_delete(key: Node, value: Node) -> bool:
-    return isinstance(key, ScalarNode) and isinstance(value, ScalarNode) and (key.value, value.value) == (PATCH, DELETE)
+    return _is_directive(key) and isinstance(value, ScalarNode) and value.value == DELETE
+
+
+def _is_directive(key: Node) -> bool:
+    return isinstance(key, ScalarNode) and _DIRECTIVE.fullmatch(key.value) is not None
 
 
 def check_document_kinds(node_patches: NodePatches) -> Iterator[Finding]:
@@ -254,8 +246,8 @@ def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
 def check_unknown_keys(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject a key that the node's Talos release does not support."""
     for part, problem, is_unknown in _decode_problems(node_patches):
-        if is_unknown and problem.path in _SCHEMATIC_PATHS:
-            yield _finding(node_patches, part, problem, SCHEMATIC_HINT)
+        if is_unknown and problem.path in _OTHER_FILE_HINTS:
+            yield _finding(node_patches, part, problem, _OTHER_FILE_HINTS[problem.path])
         elif is_unknown:
             hint = _nesting_hint(part, problem.path) or _spelling_hint(struct_of(part.document), problem.path)
             yield _finding(node_patches, part, problem, (hint or "remove it") + _untested_note(node_patches))
@@ -264,8 +256,11 @@ def check_unknown_keys(node_patches: NodePatches) -> Iterator[Finding]:
 def check_patch_directives(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject any $patch directive other than delete, because Talos treats it as an ordinary value."""
     for part in node_patches.parts:
-        for entry in part.document.root.walk() if PATCH in part.patch.text else ():
-            if entry.path[-1:] == (PATCH,) and entry.text != DELETE:
+        for entry in part.document.root.walk() if PATCH in part.patch.text.lower() else ():
+            key = str(entry.path[-1]) if entry.path else ""
+            if key != PATCH and _DIRECTIVE.fullmatch(key):
+                yield node_patches.finding(part, entry, f"{key} is not a directive", f"write {PATCH} instead")
+            elif key == PATCH and entry.text != DELETE:
                 message = f"unknown directive {PATCH}: {part.format_value(entry) or 'a map or a list'}"
                 hint = "use $patch: delete to delete, or remove $patch to merge"
                 yield node_patches.finding(part, entry, message, hint)

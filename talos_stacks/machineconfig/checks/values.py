@@ -173,7 +173,7 @@ def _ignored_values(text: str) -> tuple[tuple[str, Entry, _Steps], ...]:
     ignored: list[tuple[str, Entry, _Steps]] = []
     for document in documents:
         struct, node = struct_of(document), without_deletions(document.root.node)
-        if struct is not None and node is not None:
+        if struct is not None and node is not None and document.changes:
             root = Entry((), document.root.line, node)
             title = MAIN if document.is_main else document.qualified_name
             ignored += [(title, entry, steps) for entry, steps in _walk(struct, root, ())]

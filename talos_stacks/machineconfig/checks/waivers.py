@@ -91,7 +91,8 @@ def _is_duplicate_on_node(finding: Finding, other: Finding) -> bool:
     if other.check == "document-twice":  # list entries that are in both documents
         return finding.check == "list-doubles"
     if other.check in DECODING_CHECKS:  # the value there was dropped
-        return _is_within(here, there) or (here.file == there.file and _is_within(there, here))
+        is_whole_document = other.check == "patch-word" and len(there.path) == 1
+        return _is_within(here, there) or (here.file == there.file and (is_whole_document or _is_within(there, here)))
     if not _is_within(here, there):
         return False
     if other.check == MANAGED_FIELD or other.check in _PER_PATCH_CHECKS:
