@@ -84,7 +84,7 @@ def describe_change(change: MachineChange) -> list[str]:
     before, after = old or new, new or old
     if before is None or after is None:
         return []
-    lines = list(_describe_values(before, after))
+    lines = list(_describe_values(old or ReportedVm(), after))
     for disk in change.deleted_disks:
         if change.is_given_up:
             lines.append(f"{_label(disk)}: given up with its data{_details(disk, before)}; it stays on {before.host}")
@@ -114,7 +114,7 @@ def describe_deleted_disks(machine: ReportedVm) -> str:
 
 def _describe_values(old: ReportedVm, new: ReportedVm) -> Iterator[str]:
     if new.vm_id:
-        cores = f"{_arrow(old.cores, new.cores)} {'core' if old.cores == new.cores == 1 else 'cores'}"
+        cores = f"{_arrow(old.cores, new.cores)} {'core' if new.cores == 1 and old.cores <= 1 else 'cores'}"
         memory = f"{_arrow(old.memory, new.memory)} MiB of memory"
         yield f"VM {_arrow(old.vm_id, new.vm_id)} on {_arrow(old.host, new.host)}: {cores}, {memory}"
     for key, value in new.settings.items():

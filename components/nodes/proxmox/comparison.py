@@ -150,7 +150,8 @@ class VmComparison:
         """Return a new VM."""
         vm_id = node.desired_vm_id(vm.vm_id if vm else None)
         disks = list(self._declared_disks(node, None))
-        return ReportedVm(vm_id, self._settings.host_of(node), node.cores, node.memory, disks=disks)
+        settings = {"pci": _describe_mappings(device.mapping for device in node.pci)} if node.pci else {}
+        return ReportedVm(vm_id, self._settings.host_of(node), node.cores, node.memory, settings=settings, disks=disks)
 
     def _declared_disks(self, node: ProxmoxNode, old: ReportedVm | None) -> Iterator[Disk]:
         settings = self._settings

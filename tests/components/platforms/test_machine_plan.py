@@ -54,6 +54,15 @@ def test_only_a_changed_vm_is_read_and_shown_with_old_and_new_values(stack, prev
     ]
 
 
+def test_new_and_replaced_vms_name_their_pci_devices(stack, preview):
+    settings = {"cores": 8, "memory": 16384, "vmId": 141, "pci": [{"mapping": "gpu0"}]}
+    grown = cluster()
+    grown["nodes"].append({"name": "gpu", "role": "worker", "address": "10.30.0.141", **settings})
+    assert_documented("gpu-plan", "\n".join(describe_change(preview(stack, grown)["gpu"])))
+    replaced = preview(stack, cluster(**settings))[WORKER]
+    assert replaced.is_replaced and "pci: gpu0" in describe_change(replaced)
+
+
 def test_restored_volume_is_not_shown_as_empty(stack, preview):
     removed = volume_at(stack, "scsi2")
     stack.up(cluster(volumes=LOGS))
