@@ -1,15 +1,23 @@
 """The commands, options and make targets that the manual names exist. cli.md includes the examples of `--help`."""
 
 import re
+import subprocess
 
+import click
 import pytest
 
+from talos_stacks.engine.backend import pulumi_executable
 from tests.checkout import ROOT
-from tests.docs.command_lines import script_errors, unknown_targets
+from tests.docs.command_lines import commands, script_errors, unknown_targets
 from tests.docs.pages import PAGES, blocks, code_spans, repository_files
 from tools.docs.help_text import root_context, subcommands
 
-_PULUMI_UP_OPTIONS = ("--replace",)
+_OPTION = re.compile(r"(?<![\w-])--[a-z][a-z-]*")
+_NOT_FOR_UP = {
+    *("--config", "--expect-no-changes", "--logflow", "--run-program"),
+    *("--secrets-provider", "--show-secrets", "--target-replace"),
+}
+"""Options of `pulumi up` that the manual names only for other commands, or to say that they are rejected."""
 _REDIRECTED_SECRET = re.compile(
     r"(--show-secrets|state pull|get (machineconfig|mc)\b|talos-stacks (access|kubeconfig|login)|talosctl .*kubeconfig)"
     r"[^|`\n]*(\s>>?\s*[\w~.$/\"]|\|\s*tee\b)"
@@ -28,9 +36,39 @@ def unknown_words(mention: str) -> list[str]:
         if words[0] not in known:
             return words[:1]
         ctx = known[words.pop(0)]
-    own = [name for param in ctx.command.get_params(ctx) for name in (*param.opts, *param.secondary_opts)]
-    passed_on = _PULUMI_UP_OPTIONS if ctx.ignore_unknown_options else ()
-    return [word for word in words if word.startswith("--") and word not in (*own, *passed_on)]
+    return [word for word in words if word.startswith("--") and word not in (*own_options(ctx), *passed_on(ctx))]
+
+
+def own_options(ctx: click.Context) -> set[str]:
+    return {name for param in ctx.command.get_params(ctx) for name in (*param.opts, *param.secondary_opts)}
+
+
+def passed_on(ctx: click.Context) -> set[str]:
+    """Return the options of Pulumi that a command takes and that its help lists."""
+    return set(re.findall(r"^  (--[a-z-]+)", ctx.command.epilog or "", re.MULTILINE))
+
+
+def test_help_of_up_lists_the_pulumi_options_that_the_manual_shows():
+    up = subcommands(root_context())["up"]
+    result = subprocess.run([pulumi_executable(), "up", "--help"], capture_output=True, text=True, check=True)
+    known = {"--plan", *re.findall(r"^ +(?:-\w, )?(--[a-z-]+)", result.stdout, re.MULTILINE)}  # Pulumi hides --plan.
+    guides = [page for page in PAGES if page.startswith(("docs/how-to/", "docs/tutorial/", "docs/explanation/"))]
+    texts = [span for page in guides for span in code_spans(ROOT / page) if re.match(r"--|(\S+ )*up ", span)]
+    texts += [
+        " ".join(words[words.index("up") :])
+        for page in guides
+        for block in blocks(page, "console")
+        for words in commands(block.text)
+        if "up" in words
+    ]
+    shown = {option for text in texts for option in _OPTION.findall(text)}
+    assert passed_on(up) == (shown & known) - own_options(up) - _NOT_FOR_UP
+
+
+@pytest.mark.parametrize("name", ["preview", "destroy"])
+def test_help_says_where_pulumi_options_go_if_the_command_takes_none(name):
+    ctx = subcommands(root_context())[name]
+    assert not ctx.ignore_unknown_options and f"need `talos-stacks pulumi {name}`" in ctx.command.epilog
 
 
 def test_commands_in_console_blocks_parse():

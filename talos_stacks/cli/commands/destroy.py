@@ -68,7 +68,9 @@ For a foundation, the database and the buckets are kept, along with what they de
 secrets are erased. Nothing is deleted while a cluster still uses the foundation."""
 _EPILOG = """examples:
   talos-stacks destroy --stack homelab
-  talos-stacks destroy --stack homelab --yes"""
+  talos-stacks destroy --stack homelab --yes
+
+Pulumi's own options, such as --ignore-protect, need `talos-stacks pulumi destroy` (docs/how-to/deploy.md#commands)."""
 
 _WITHOUT_PROGRAM = "--run-program=false"
 _UNATTENDED = (_WITHOUT_PROGRAM, "--yes", "--skip-preview", "--non-interactive")

@@ -42,6 +42,8 @@ _EPILOG = """examples:
   talos-stacks preview --stack prod --plans .
   talos-stacks preview --stack prod --output markdown > comment.md
 
+Pulumi's own options, such as --target and --save-plan, need `talos-stacks pulumi preview`.
+
 exit codes:
   0  no changes
   1  the preview failed; the errors are part of the output

@@ -62,6 +62,14 @@ _EPILOG = """examples:
   talos-stacks up --all
   talos-stacks up --all --stop-after 2h
 
+options of `pulumi up`:
+  --replace URN   replace a resource; for a node's machine, this erases its data
+  --target URN    update only these resources; repeatable
+  --exclude URN   update all resources but these; repeatable
+  --parallel N    run at most N resource operations at once
+  --plan FILE     apply only what Pulumi's own --save-plan has saved
+  --skip-preview  show no plan, so nothing limits what is erased; needs --yes
+
 exit codes:
   0    the update succeeded; it names the nodes that it could not verify
   1    the update failed, was not confirmed, or ended with unfinished work on a node
