@@ -5,6 +5,7 @@ import re
 import shutil
 import time
 from collections.abc import AsyncIterator
+from datetime import timedelta
 from functools import partial
 from pathlib import Path
 from unittest.mock import AsyncMock, Mock
@@ -105,8 +106,21 @@ async def test_healthy_cluster_has_every_column_filled(commands: Commands, monke
         *("NAME", "ROLE", "VERSION", "SCHEMATIC", "STAGE", "READY", "ETCD", "TIME", "KUBELET", "CORDONED"),
         "CONFIGURATION",
     ]
-    assert_documented("status-healthy", out)
+    assert "certificates" not in out
     assert f"\nTalos {CONTRACT} is out of community support" in out
+
+
+async def test_healthy_cluster_gets_only_a_summary(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(evaluate, "community_support", lambda *_: CommunitySupport.ACTIVE)
+    monkeypatch.setattr(evaluate, "_pending_changes", lambda *_: ())  # These nodes lack the stack file's extension.
+    code, out, _ = await commands.run("status")
+    assert (code, len(out.splitlines())) == (0, 2)
+    assert_documented("status-healthy", out)
+    assert_pinned_keys("status", await commands.json("status"))
+
+    monkeypatch.setattr(evaluate, "_EXPIRY_WARNING", timedelta(days=36500))
+    code, out, _ = await commands.run("status")
+    assert code == 2 and out.startswith("NAME ") and "\ntalosClient expires on " in out
 
 
 async def test_node_with_an_overdue_lease_is_not_ready(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -64,7 +64,7 @@ def test_cluster_keeps_the_secrets_that_the_program_has_made(lab):
     write(lab, OWN_PARTS)
     with lab.deployed():
         assert lab.steps() == {}
-        assert "second" in lab.cli("status")
+        assert "healthy: 3 of 3 nodes ready" in lab.cli("status")
 
         write(lab, OWN_PARTS.replace("secrets=secrets, ", ""))
         assert "would get new machine secrets" in lab.up(fails=True)

@@ -26,6 +26,9 @@ changed. A node that does not respond within three seconds is reported as unknow
 
 All of them are queried concurrently. Only the last applied machine configs come from the Pulumi state.
 
+A healthy cluster gets only a summary and its notes. A table of the nodes comes first if something is wrong, if `up`
+has changes to make, or with --watch. JSON always has every node, and the expiry date of each certificate.
+
 columns:
   VERSION, SCHEMATIC  the running Talos version and image schematic
   STAGE, READY        the node's stage, and whether all its conditions are met
@@ -36,10 +39,10 @@ columns:
                       reboot, "tried" in try mode, or "differs" after a change outside Pulumi;
                       `configState` in JSON
 
-Below the table are the expiry dates of the CAs and stored credentials, any findings, and the changes
-that `up` still has to make. With an os:reader or os:operator talosconfig, machine configs and Kubernetes
-are not checked, which does not affect the exit code. In JSON, `endpointAnswers` is then null and `notes`
-has the reason.
+Below the table are the findings, and the changes that `up` still has to make. A CA or a stored credential
+is a finding from 30 days before it expires. With an os:reader or os:operator talosconfig, machine configs and
+Kubernetes are not checked, which does not affect the exit code. In JSON, `endpointAnswers` is then null
+and `notes` has the reason.
 
 A note says when the Talos that the nodes run is out of community support. It does not affect the exit
 code. In JSON, `talosSupport` is active, ended or probably-ended (docs/reference/versions.md).
@@ -74,7 +77,7 @@ exit codes:
 @stack_option(SINGLE_STACK)
 @click.option("--all", is_flag=True, help="show one row for each stack of the project")
 @talosconfig_option
-@click.option("--watch", is_flag=True, help="refresh until interrupted")
+@click.option("--watch", is_flag=True, help="show the table of nodes, and refresh it until interrupted")
 @click.option(
     "--interval",
     type=float,

@@ -29,7 +29,7 @@ from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.status.collect import observe_cluster
 from talos_stacks.engine.status.desired import DesiredState, load_desired
 from talos_stacks.engine.status.evaluate import Status
-from talos_stacks.findings import plural
+from talos_stacks.findings import join_names, plural
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
 
@@ -98,7 +98,8 @@ async def _poll_and_print(
         elif options.output == "html":
             print_markup(render_status_page(status, desired.topology).rstrip())
         else:
-            print_lines(_format_status(status))
+            is_brief = pause is None and not (status.findings or status.todo)
+            print_lines(_format_healthy(status) if is_brief else _format_status(status))
         sys.stdout.flush()
         if pause is None:
             break
@@ -109,19 +110,25 @@ async def _poll_and_print(
     return 2 if status.findings or status.todo else 0
 
 
+def _format_healthy(status: Status) -> Iterator[str]:
+    """Yield a few lines for a cluster of any size. A note that is the same for several nodes is printed once."""
+    yield _summarize(status.cluster)
+    yield f"healthy: {len(status.nodes)} of {plural(len(status.nodes), 'node')} ready"
+    names = {row["name"] for row in status.nodes}
+    alike: dict[str, list[tuple[str, str]]] = {}
+    for note in status.notes:
+        word, _, rest = note.partition(" ")
+        subject = word.removesuffix(":")
+        alike.setdefault(rest if subject in names else note, []).append((subject, note))
+    for (_, note), *others in alike.values():
+        yield f"{note} (also {join_names((name for name, _ in others), limit=3)})" if others else note
+
+
 def _format_status(status: Status) -> Iterator[str]:
     yield from format_table([{name: _format_cell(name, row) for name in _COLUMNS} for row in status.nodes])
     yield ""
-    yield from _describe_cluster(status)
-
-
-def _describe_cluster(status: Status) -> Iterator[str]:
-    cluster = status.cluster
-    yield (
-        f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
-        f" {cluster['endpoint']} {_ENDPOINT_STATES[cluster['endpointAnswers']]}"
-    )
-    if expiries := cluster["certificates"]:
+    yield _summarize(status.cluster)
+    if status.findings and (expiries := status.cluster["certificates"]):
         yield f"certificates expire: {', '.join(f'{name} {date}' for name, date in expiries.items())}"
     yield from status.notes
     for finding in status.findings:
@@ -130,6 +137,13 @@ def _describe_cluster(status: Status) -> Iterator[str]:
         yield "`up` would still:"
     for line in status.todo:
         yield f"  {line}"
+
+
+def _summarize(cluster: Mapping[str, Any]) -> str:
+    return (
+        f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
+        f" {cluster['endpoint']} {_ENDPOINT_STATES[cluster['endpointAnswers']]}"
+    )
 
 
 def _etcd_summary(cluster: Mapping[str, Any]) -> str:
