@@ -41,7 +41,6 @@ config:
         - { name: master-3, role: controlplane, address: 10.30.0.13, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c23 }
         - { name: node-1, role: worker, address: 10.30.0.21, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c24 }
         - { name: node-2, role: worker, address: 10.30.0.22, server: 8d1f3a50-7c46-4b0e-9d0e-0d6f5f0b7c25 }
-      # configuration: kubeadm-config.yaml # your cluster's ConfigMap; the preview rejects settings that Talos cannot reproduce
       waivers:
         - { check: clock, reason: all servers follow the time servers of the cloud }
         - { check: node-ports, reason: all servers share a subnet and its security groups }

@@ -30,6 +30,8 @@ class Observations:
     """The nodes whose config in the plan keeps an old behavior of Talos, by the id of the change."""
     not_kept: Mapping[str, Set[str]] = field(default_factory=dict)
     """The nodes that such a change affects, and for which no patch is known to be right."""
+    repairs: Set[tuple[str, str]] = frozenset()
+    """The node and the name of each setting that a migration changes back to what the kubeadm cluster uses."""
 
 
 @dataclass(frozen=True)
@@ -75,6 +77,10 @@ class StackChange:
     def pending(self) -> PendingChanges:
         """What differs between the state and the stack file."""
         return PendingChanges(self.topology, self.state, self.render_text, self.platform.assigns_addresses)
+
+    def is_repair(self, node: Node, setting: str) -> bool:
+        """Return whether a node that has joined a kubeadm cluster with a wrong setting now gets the cluster's."""
+        return (node.name, setting) in self.observed.repairs
 
     def render(self, node: Node) -> FinalConfig | None:
         """Return the node's new config, with placeholders for secrets, or None if it cannot be rendered."""

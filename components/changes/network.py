@@ -210,7 +210,7 @@ def check_subnets(change: StackChange) -> Iterator[Finding]:
     for old, node in change.control_planes[:1]:
         for field in changed_bootstrap_fields(old.text, change.render_text(node)):
             key = str(field.setting[-1])
-            if field.setting[:-1] == ("cluster", "network") and key in subnets:
+            if field.setting[:-1] == ("cluster", "network") and key in subnets and not change.is_repair(node, key):
                 yield Finding.at(
                     ("network", key),
                     ", ".join(map(str, subnets[key])),

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.findings import NOTHING, Finding, format_path, merge_by_node
 from talos_stacks.machineconfig.built_in import is_built_in_path
-from talos_stacks.machineconfig.checks.waivers import BREAKING_CHANGE, is_waived
+from talos_stacks.machineconfig.checks.waivers import BREAKING_CHANGE, ENCRYPTION_PROVIDER, is_waived
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.immutable_fields import (
     DNS_DOMAIN,
@@ -111,6 +111,8 @@ def find_breakages(change: StackChange) -> Iterator[Breakage]:
         for field in changed_bootstrap_fields(old.text, with_secrets or final.text):
             is_comparable = with_secrets or not field.is_secret
             is_own = old.name == node.name or not field.is_of_volume
+            if change.is_repair(node, ENCRYPTION_PROVIDER if field.is_encryption_key else str(field.setting[-1])):
+                continue
             if field.breaks and is_comparable and is_own and not is_rotated(field.setting, change.topology):
                 yield Breakage(old, final, field)
 

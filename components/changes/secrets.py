@@ -6,20 +6,24 @@ Talos derives a token's issuer and audience from the cluster endpoint. An API se
 the issuer and one of the audiences, and a kubelet renews a pod's token only as it nears its expiry.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
 
 from talos_stacks.findings import NOTHING, Finding, Location, merge_by_node, plural
 from talos_stacks.machineconfig.checks.waivers import ENCRYPTION_PROVIDER, TOKEN_ISSUER
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machinery import Configuration
+from talos_stacks.machineconfig.token_settings import (
+    API_SERVER_ARGUMENTS,
+    AUDIENCES_FLAG,
+    ISSUER_FLAG,
+    SERVICE_ACCOUNT_KIND,
+    TokenSettings,
+)
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, listed_resources, provider_names
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
 from talos_stacks.machinery.releases.versions import parse_tag
-from talos_stacks.machinery.values import get
 from talos_stacks.state.properties import KINDS
 from talos_stacks.state.update_records import ChangeRecord
 from talos_stacks.topology import Node, Topology
@@ -48,9 +52,6 @@ _CUSTOM_MANUAL = "docs/how-to/migrate-from-kubeadm.md#encrypted-clusters"
 _RESTORE_PATCH = f"restore the previous {ENCRYPTION_KIND} until the kubeadm section is removed"
 _STACK_PROVIDERS = (IDENTITY, f"secretbox {SECRETBOX_KEY}")
 """The providers that ``apiServer.encryption`` can configure without a patch."""
-_DOCUMENT = "KubeServiceAccountConfig"
-_ARGUMENTS = ("cluster", "apiServer", "extraArgs")
-_ISSUER, _AUDIENCES = "service-account-issuer", "api-audiences"
 _INVALID = "the service account tokens of all running pods become invalid"
 _ENDPOINT_MANUAL = "docs/how-to/networking.md#change-the-endpoint"
 
@@ -261,6 +262,8 @@ def _setting_finding(topology: Topology, message: str, hint: str) -> Finding:
 
 def _intermediate_step(topology: Topology, keys: _Providers) -> str:
     """Return the hint that names the setting to apply first, or to stay at."""
+    if topology.kubeadm and not topology.versions.encryption_in_steps:
+        return "restore the encryption key; if kubeadm's API servers lack it, delete the Secrets that they cannot read"
     if not topology.versions.encryption_in_steps:
         return "restore the encryption key"
     if topology.api_server.encryption == "custom":
@@ -277,7 +280,7 @@ def _compare_providers(change: StackChange, resource: str = "secrets") -> list[_
     return [
         _Providers(node, provider_names(old.configuration, resource), provider_names(new.configuration, resource))
         for old, node in change.control_planes
-        if (new := change.render(node))
+        if not change.is_repair(node, ENCRYPTION_PROVIDER) and (new := change.render(node))
     ]
 
 
@@ -290,33 +293,6 @@ def _upgrade_needs_encryption(change: StackChange, keys: _Providers) -> bool:
     return runs_older and gets_newer and keys.old == (IDENTITY,)
 
 
-@dataclass(frozen=True)
-class _TokenSettings:
-    """What an API server accepts. Its own tokens have the first issuer and all audiences."""
-
-    endpoint: str
-    issuers: tuple[str, ...]
-    audiences: tuple[str, ...]
-
-    @classmethod
-    def of(cls, config: Configuration) -> "_TokenSettings":
-        endpoint = str(config.find("cluster", "controlPlane", "endpoint"))
-        account = next((document.values for document in config.of_kind(_DOCUMENT)), None)
-        issuer = get(account, "issuer", "issuerURL") or endpoint
-        arguments = config.find(*_ARGUMENTS) or {}
-        issuers = _flag_values(arguments, _ISSUER) or (issuer, *(get(account, "accepted", "issuers") or ()))
-        listed = [name for value in _flag_values(arguments, _AUDIENCES) for name in value.split(",") if name]
-        # An empty flag makes the API server use its issuers.
-        default = issuers if _AUDIENCES in arguments else get(account, "accepted", "audiences") or (issuer,)
-        return cls(endpoint, issuers, tuple(listed or default))
-
-    def rejected_part(self, signer: "_TokenSettings") -> str:
-        """Return the flag by which this API server rejects another one's tokens, or "" if it accepts them."""
-        if signer.issuers[0] not in self.issuers:
-            return _ISSUER
-        return _AUDIENCES if set(signer.audiences).isdisjoint(self.audiences) else ""
-
-
 def check_tokens_stay_valid(change: StackChange) -> Iterator[Finding]:
     """Reject an endpoint, issuer or audience that invalidates the service account tokens of running pods."""
     findings = []
@@ -326,7 +302,7 @@ def check_tokens_stay_valid(change: StackChange) -> Iterator[Finding]:
         if old.endpoint != new.endpoint and old.issuers[0] == old.endpoint:
             findings.append(_endpoint_finding(final, old.endpoint))
         else:
-            part = "issuer" if flag == _ISSUER else "audiences"
+            part = "issuer" if flag == ISSUER_FLAG else "audiences"
             message = f"the API server no longer accepts the {part} that it uses now, so {_INVALID}"
             findings.append(
                 _patch_finding(final, flag, message, f"keep the current {part} accepted ({_ENDPOINT_MANUAL})")
@@ -339,7 +315,7 @@ def check_new_issuer(change: StackChange) -> Iterator[Finding]:
     message = "until all control planes have changed, some API servers reject the tokens of the new issuer"
     hint = f"add the new issuer as an accepted one in a separate update first ({_ENDPOINT_MANUAL})"
     yield from merge_by_node(
-        _patch_finding(final, _ISSUER, message, hint)
+        _patch_finding(final, ISSUER_FLAG, message, hint)
         for final, old, new in _compare_token_settings(change)
         if len(change.topology.controlplanes) > 1 and old.rejected_part(new) and not new.rejected_part(old)
     )
@@ -350,20 +326,20 @@ def rejects_new_tokens(change: StackChange, name: str) -> bool:
     return any(old.rejected_part(new) for final, old, new in _compare_token_settings(change) if final.node.name == name)
 
 
-def _compare_token_settings(change: StackChange) -> Iterator[tuple[FinalConfig, _TokenSettings, _TokenSettings]]:
-    """Yield each control plane's new config and its old and new settings, unless those are secrets."""
+def _compare_token_settings(change: StackChange) -> Iterator[tuple[FinalConfig, TokenSettings, TokenSettings]]:
+    """Yield each control plane's new config and its old and new settings, unless those are secrets or a repair."""
     for old, node in change.control_planes:
-        if final := change.render(node):
-            new = _TokenSettings.of(final.configuration)
+        if not change.is_repair(node, TOKEN_ISSUER) and (final := change.render(node)):
+            new = TokenSettings.of(final.configuration)
             if not any(map(has_placeholder, (*new.issuers, *new.audiences))):
-                yield final, _TokenSettings.of(old.configuration), new
+                yield final, TokenSettings.of(old.configuration), new
 
 
 def _endpoint_finding(final: FinalConfig, old: str) -> Finding:
-    if final.configuration.of_kind(_DOCUMENT):
-        patch = f'a {_DOCUMENT} with issuer: {{issuerURL: "{old}"}}'
+    if final.configuration.of_kind(SERVICE_ACCOUNT_KIND):
+        patch = f'a {SERVICE_ACCOUNT_KIND} with issuer: {{issuerURL: "{old}"}}'
     else:
-        patch = f'cluster: {{apiServer: {{extraArgs: {{{_ISSUER}: "{old}", {_AUDIENCES}: "{old}"}}}}}}'
+        patch = f'cluster: {{apiServer: {{extraArgs: {{{ISSUER_FLAG}: "{old}", {AUDIENCES_FLAG}: "{old}"}}}}}}'
     message = f"replaces {old} as the issuer and audience of tokens, so {_INVALID}"
     hint = f"keep the old issuer with a control plane patch: {patch} ({_ENDPOINT_MANUAL})"
     finding = Finding.at(("endpoint",), final.topology.endpoint.url, message, hint)
@@ -372,13 +348,8 @@ def _endpoint_finding(final: FinalConfig, old: str) -> Finding:
 
 def _patch_finding(final: FinalConfig, flag: str, message: str, hint: str) -> Finding:
     """Return a finding at the flag or the document key that decides."""
-    if final.find(*_ARGUMENTS, flag) is not None or not final.configuration.of_kind(_DOCUMENT):
-        return final.finding(message, hint, path=(*_ARGUMENTS, flag))
-    has_audiences = flag == _AUDIENCES and any(final.all_at("accepted", "audiences", kinds=(_DOCUMENT,)))
+    if final.find(*API_SERVER_ARGUMENTS, flag) is not None or not final.configuration.of_kind(SERVICE_ACCOUNT_KIND):
+        return final.finding(message, hint, path=(*API_SERVER_ARGUMENTS, flag))
+    has_audiences = flag == AUDIENCES_FLAG and any(final.all_at("accepted", "audiences", kinds=(SERVICE_ACCOUNT_KIND,)))
     path = ("accepted", "audiences") if has_audiences else ("issuer", "issuerURL")
-    return final.finding(message, hint, title=_DOCUMENT, path=path)
-
-
-def _flag_values(arguments: Mapping[str, Any], flag: str) -> tuple[str, ...]:
-    value = arguments.get(flag) or ()
-    return (value,) if isinstance(value, str) else tuple(value)
+    return final.finding(message, hint, title=SERVICE_ACCOUNT_KIND, path=path)

@@ -18,7 +18,6 @@ from talos_stacks.machineconfig.layers import find_orphaned_patches
 from talos_stacks.machineconfig.manifests import bootstrap_objects
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
-from talos_stacks.migration.kubeadm.preflight_inputs import describe_differences
 from talos_stacks.migration.lost_state import as_import, check_rebuildable
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.migration.validation import Validation, validate_stack
@@ -255,8 +254,6 @@ def _log_warnings(topology: Topology, found: Sequence[Finding], file: stackfile.
     warnings += file.emptied if file else ()
     for warning in warnings:
         pulumi.log.warn(str(_with_line(warning)))
-    if note := describe_differences(topology, project_folder()):
-        pulumi.log.info(note)
 
 
 def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> RenderedStack:

@@ -80,7 +80,9 @@ async def _read_objects(client: Client) -> list[Object]:
 
 
 async def _target(context: RolloutContext) -> MigrationTarget:
-    return MigrationTarget.of(context.topology, datetime.now(UTC), (await context.credentials()).access.token)
+    target = MigrationTarget.of(context.topology, datetime.now(UTC), (await context.credentials()).access.token)
+    texts = {node.name: await context.registry.config_of(node.name) for node in context.topology.controlplanes}
+    return replace(target, configs={name: parse_shared(text, lenient=True) for name, text in texts.items() if text})
 
 
 async def _read_groups(security_groups: ReadSecurityGroups | None) -> list[Object]:

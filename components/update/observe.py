@@ -40,13 +40,23 @@ from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology import Node, Topology
 
 from ..changes.change import Observations, StackChange
-from ..changes.read_once import find_breakages
+from ..changes.network import check_subnets
+from ..changes.read_once import check_breaking_changes, find_breakages
+from ..changes.secrets import check_removed_providers, check_secrets_stay_readable, check_tokens_stay_valid
 from ..changes.talos_version import depends_on_pods, nodes_with_new_behavior
 from ..inputs.plan import RenderedStack
 from ..runtime.registry import current_program
 
 T = TypeVar("T")
 _CONCURRENCY = 50
+_RULES_FOR_KUBEADM_SETTINGS = (
+    check_subnets,
+    check_breaking_changes,
+    check_tokens_stay_valid,
+    check_secrets_stay_readable,
+    check_removed_providers,
+)
+"""The rules that would reject the repair of a node that has joined a kubeadm cluster with a wrong setting."""
 
 
 async def with_drift(
@@ -162,7 +172,13 @@ async def observe(change: StackChange, plan: RenderedStack, state: StateIndex) -
         kept=kept,
         not_kept=not_kept,
     )
-    return replace(change, observed=observed), plan
+    change = replace(change, observed=observed)
+    if change.topology.migration and any(any(rule(change)) for rule in _RULES_FOR_KUBEADM_SETTINGS):
+        from .migration_repairs import find_repairs  # slow to import
+
+        repairs = await find_repairs(change, DeployedSecrets.of(state).credentials)
+        change = replace(change, observed=replace(observed, repairs=repairs))
+    return change, plan
 
 
 def _render_with_secrets(change: StackChange, plan: RenderedStack, state: StateIndex) -> dict[str, str]:

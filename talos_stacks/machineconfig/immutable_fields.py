@@ -133,6 +133,11 @@ class ImmutableChange:
         return self.setting in _SECRETS or self.setting[0] == ENCRYPTION_KIND
 
     @property
+    def is_encryption_key(self) -> bool:
+        """Whether the field is a key for encryption at rest."""
+        return self.setting[-1] in ENCRYPTION_KEYS or self.setting[0] == ENCRYPTION_KIND
+
+    @property
     def breaks(self) -> bool:
         """Whether the change does damage. Removing an encryption key is a step of turning encryption off."""
         if self.setting[-1] in ENCRYPTION_KEYS:

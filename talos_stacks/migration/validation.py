@@ -9,7 +9,7 @@ from typing import TypeVar
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.migration.kubeadm.preflight_inputs import missing_argument_warnings, preflight_errors
+from talos_stacks.migration.kubeadm.preflight_inputs import preflight_errors
 from talos_stacks.migration.restricted_secrets import credential_warnings
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.project.own_code import reads_data_key
@@ -62,7 +62,6 @@ def validate_stack(
         warnings += source.warnings
     errors += (*check_recipients(topology), *preflight_errors(topology, project))
     warnings += credential_warnings(plan)
-    warnings += missing_argument_warnings(plan, project)
     return Validation(plan, with_misplaced(certain, errors), tuple(warnings), source)
 
 

@@ -616,8 +616,7 @@ class KubeadmArgs:
     up_to: str | None = field(default=None, metadata={"key": "upTo"})
     """Pause the migration after this node has joined. By default, all nodes join."""
     configuration: str | None = None
-    """A file with the cluster's ClusterConfiguration, relative to the project. Only previews use it, because an
-    update reads the configuration from the cluster."""
+    """Has no effect and can be removed, because an update reads the ClusterConfiguration from the cluster."""
     evidence: str | None = None
     """A directory with data collected from the machines for the preflight checks, relative to the project."""
     waivers: Sequence[PreflightWaiverArgs] | None = None

@@ -62,8 +62,7 @@ class Kubeadm(Model):
     up_to: Name | None = None
     """Pause the migration after this node has joined. By default, all nodes join."""
     configuration: Text | None = Field(default=None, examples=["kubeadm-config.yaml"])
-    """A file with the cluster's ClusterConfiguration, relative to the project. Only previews use it, because an
-    update reads the configuration from the cluster."""
+    """Has no effect and can be removed, because an update reads the ClusterConfiguration from the cluster."""
     evidence: Text | None = Field(default=None, examples=["evidence"])
     """A directory with data collected from the machines for the preflight checks, relative to the project."""
     waivers: tuple[PreflightWaiver, ...] = ()

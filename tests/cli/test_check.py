@@ -11,7 +11,6 @@ from talos_stacks.project import revisions
 from tests.cli.support import ROOT, Run
 from tests.documents import document
 from tests.examples import lab_stack_file
-from tests.migration.kubeadm.clusters import configuration
 from tests.migration.kubeadm.fake_pki import pki, write
 from tests.pipelines.gitlab import commit, git
 from tests.topology.stacks import stack_text
@@ -288,23 +287,13 @@ def test_kubeadm_pki_is_validated_if_present(checkout: Path, run: Run) -> None:
     assert "secrets.importFrom: pki ca.crt (CN=kubernetes) does not match its private key" in out
 
 
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        (configuration(), "old.yaml: networking.dnsDomain: the cluster uses corp.test"),
-        (configuration(), "old.yaml sets --service-account-issuer for apiServer, but cp-1 would run without"),
-        (configuration(etcd__external={"endpoints": 5}), "old.yaml: etcd.external.endpoints: 5 is not a list"),
-        (configuration(apiServer__extraEnvs="TOKEN=hunter2"), "old.yaml: apiServer.extraEnvs: is not a list"),
-        ("{kind: List, items: [null]}", "old.yaml must contain one ClusterConfiguration, but has 0"),
-        ("{kind: ConfigMap, metadata: {name: kubeadm-config}, data: {ClusterConfiguration: {}}}", "but has 0"),
-    ],
-)
-def test_kubeadm_configuration_is_validated(checkout: Path, run: Run, text: str, message: str) -> None:
+def test_kubeadm_configuration_is_accepted_and_not_read(checkout: Path, run: Run) -> None:
     stack = stack_text(ROOT / "tests/topology/valid/kubeadm.yaml")
+    (checkout / "Pulumi.lab.yaml").write_text(stack)
+    without_key = run("check")[0]
     (checkout / "Pulumi.lab.yaml").write_text(stack.replace("kubeadm:\n", "kubeadm:\n      configuration: old.yaml\n"))
-    (checkout / "old.yaml").write_text(text)
     code, out, err = run("check")
-    assert code == 2 and message in out + err
+    assert code == without_key and "old.yaml" not in out + err
 
 
 def test_preflight_evidence_and_waivers_are_validated_offline(checkout: Path, run: Run) -> None:

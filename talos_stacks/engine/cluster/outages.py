@@ -3,7 +3,7 @@
 import hashlib
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,7 +17,7 @@ from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_lock import hold_stack_lock, remove_killed_command_locks
-from talos_stacks.engine.stack_state import StackState
+from talos_stacks.engine.stack_state import StackState, read_imported_secrets
 from talos_stacks.engine.statefiles import can_read_locks
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_losses
@@ -147,7 +147,13 @@ def stack_loss_lines(
     """Return the ``loss_lines`` of an update. A failure does not stop the command."""
     try:
         topology = load_topology(state.deployed_stack())
-        deployed = state.decrypt()
+        deployed = state.decrypt_if_possible()
+        if deployed is None and topology.migration:  # Its first update has yet to put the secrets into the state.
+            with suppress(CliError):  # The update reports missing secrets, and only a lab's program has the lab's.
+                deployed = read_imported_secrets(stack, topology)
+            if deployed is None:
+                return []
+        deployed = deployed or state.decrypt()
         with reaching_nodes(stack, topology):
             context = ClusterContext.of(stack, topology, deployed)
             return loss_lines(context, drained, erased, old_addresses)

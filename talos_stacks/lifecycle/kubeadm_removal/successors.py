@@ -69,8 +69,8 @@ _REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 _PROBE_NAME = "talos-stacks-trial"
 _ISSUER_HINT = "both need kubeadm's sa.key, issuer and audiences; `talos-stacks kubeadm transcribe` writes the patch"
 _ENCRYPTION_HINT = (
-    "each must be able to read what the other writes: set `apiServer: { encryption: none }` until the last kubeadm"
-    " control plane is gone, or use kubeadm's key (docs/how-to/migrate-from-kubeadm.md#encrypted-clusters)"
+    "each must be able to read what the other writes: set apiServer.encryption to `reads` (`none` before Talos 1.14),"
+    " or use kubeadm's keys if it has any (docs/how-to/migrate-from-kubeadm.md#encrypted-clusters)"
 )
 
 

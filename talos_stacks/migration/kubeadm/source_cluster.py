@@ -66,6 +66,10 @@ class SourceCluster:
         """Return a component's effective settings."""
         return effective_settings(section, self.configuration, self.pods, out)
 
+    def arguments(self, section: str) -> Mapping[str, tuple[Argument, ...]]:
+        """Return the flags of a component that differ from kubeadm's defaults."""
+        return self.effective_settings(section, ConversionBuilder({})).arguments
+
     def document(self, kind: str, argument: Argument, name: str, out: ConversionBuilder) -> Mapping[str, Any] | None:
         """Return the content of the file that a flag refers to. Reject the flag if that file was not provided."""
         document = self.first(kind)

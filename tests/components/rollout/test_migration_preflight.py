@@ -18,8 +18,10 @@ from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
+from talos_stacks.machineconfig import make_plan
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget
 from talos_stacks.topology import load
+from tests.checkout import ROOT
 from tests.e2e.support.rehearsal import example_topology
 from tests.migration.kubeadm import golden
 from tests.topology.stacks import valid
@@ -163,3 +165,12 @@ async def test_each_step_reads_the_security_groups_again(namespace, monkeypatch,
             context_of(topology, groups), topology.kubeadm.nodes[0], [CONTROL_PLANE]
         )
     assert ("[service-ports]" in str(raised.value)) is is_closed
+
+
+async def test_preflight_compares_the_machine_configs_with_the_cluster(namespace):
+    plan = make_plan(valid("kubeadm"), patches=ROOT / "patches")
+    context = context_of(plan.topology)
+    context.registry.configs["cp-2"] = pulumi.Output.from_input(plan.final_config(plan.topology.node("cp-2")).text)
+    with pytest.raises(pulumi.RunError, match=r"cp-2 and the kubeadm API servers would reject .*\[token-issuer\]"):
+        async with migration_checks.require_preflight(context, [CONTROL_PLANE]):
+            pytest.fail("a node would join")

@@ -9,7 +9,7 @@ from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.addons import LONGHORN_GUIDE, longhorn_managers, missing_for_longhorn
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, labels_of
 from talos_stacks.migration.kubeadm.objects import Object
-from talos_stacks.migration.kubeadm.preflight import api_address, cni, control_plane, machines, workloads
+from talos_stacks.migration.kubeadm.preflight import api_address, cni, control_plane, machines, talos_configs, workloads
 from talos_stacks.migration.kubeadm.preflight.cluster import MigrationTarget, PreflightCluster, location_of, name_of
 from talos_stacks.migration.kubeadm.preflight.report import Report, apply_waivers, warning
 from talos_stacks.topology.platforms.proxmox.settings import ProxmoxSettings
@@ -60,11 +60,16 @@ CHECKS: Mapping[str, Check] = {
         control_plane.check_supported_settings,
         "Talos supports the settings in the ClusterConfiguration and static pods",
     ),
-    "networks": Check(
-        control_plane.check_networks, "the stack has the cluster's endpoint and networks (preview and `up` only)"
-    ),
+    "networks": Check(control_plane.check_networks, "the stack has the cluster's endpoint and networks (`up` only)"),
     "kubernetes-version": Check(
-        control_plane.check_kubernetes_version, "the stack has the running minor version (preview and `up` only)"
+        control_plane.check_kubernetes_version, "the stack has the running minor version (`up` only)"
+    ),
+    "token-issuer": Check(
+        talos_configs.check_token_issuer, "Talos and kubeadm accept each other's service account tokens (`up` only)"
+    ),
+    "arguments": Check(talos_configs.check_arguments, "the Talos nodes get the control plane's flags (`up` only)"),
+    "encryption": Check(
+        talos_configs.check_encryption, "the Talos nodes have encryption at rest only if kubeadm has it (`up` only)"
     ),
     "etcd-stacked": Check(
         control_plane.check_stacked_etcd, "etcd runs on the control plane nodes, at the API servers' addresses"
@@ -121,8 +126,14 @@ CHECKS: Mapping[str, Check] = {
     "clock": Check(machines.check_clocks, "the clocks of the control plane nodes are synchronized"),
     "node-ports": Check(machines.check_ports, "kubeadm and Talos nodes can reach each other"),
 }
-_OFFLINE_CHECKS = ("settings", "networks", "kubernetes-version", "etcd-stacked", "etcd-version")
-_REPEATED_CHECKS = ("kubernetes-version", "bootstrap-token", "host-path", "local-volume", "service-ports")
+_REPEATED_CHECKS = (
+    "kubernetes-version",
+    "token-issuer",
+    "bootstrap-token",
+    "host-path",
+    "local-volume",
+    "service-ports",
+)
 """The checks whose results can change during a migration, and that also work on a half-migrated cluster."""
 
 LISTS: Mapping[str, Mapping[str, str]] = {
@@ -151,13 +162,6 @@ def preflight(
     ClusterConfiguration.
     """
     return apply_waivers(_run_checks(PreflightCluster(objects, plan), CHECKS), waivers, CHECKS, waivers_location)
-
-
-def offline_findings(cluster: PreflightCluster, waivers: Mapping[str, str]) -> tuple[Finding, ...]:
-    """Return the blocking findings that follow from the ClusterConfiguration alone."""
-    return apply_waivers(_run_checks(cluster, _OFFLINE_CHECKS), waivers, CHECKS, Location()).with_severity(
-        Severity.ERROR
-    )
 
 
 def repeated_findings(

@@ -1,16 +1,15 @@
 """The input of the preflight checks: the kubeadm cluster, evidence from its machines, and the migration target."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
 from typing import Any
 
 from talos_stacks.findings import Location
+from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.machinery.values import get
-from talos_stacks.migration.kubeadm.configuration import Argument
-from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder
 from talos_stacks.migration.kubeadm.nodes import address_of, is_control_plane, kubeadm_node_objects
 from talos_stacks.migration.kubeadm.objects import Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
@@ -41,6 +40,8 @@ class MigrationTarget:
     """Whether the firewall opens only Cilium's CNI ports. None if there is no stack yet."""
     topology: Topology | None = None
     """The stack's topology, if there is one."""
+    configs: Mapping[str, Configuration] = field(default_factory=dict, repr=False)
+    """The machine configs of the stack's control plane nodes, by name. Only an update has them."""
 
     @classmethod
     def of(cls, topology: Topology, now: datetime, token: str = "") -> "MigrationTarget":
@@ -91,10 +92,6 @@ class PreflightCluster(SourceCluster):
     def has_kind(self, kind: str) -> bool:
         """Return whether objects of a kind were provided. An empty list, such as a ``SecretList``, counts."""
         return bool(self.all(kind) or self.all(f"{kind}List"))
-
-    def arguments(self, section: str) -> Mapping[str, tuple[Argument, ...]]:
-        """Return the flags of a component that differ from kubeadm's defaults."""
-        return self.effective_settings(section, ConversionBuilder({})).arguments
 
     @cached_property
     def machines(self) -> tuple[InspectedMachine, ...]:

@@ -21,6 +21,7 @@ from talos_stacks.migration.kubeadm.control_plane import (
     reject_external_etcd,
 )
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects
 from talos_stacks.migration.kubeadm.objects import CERTIFICATE, normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.preflight.cluster import InspectedMachine, PreflightCluster
 from talos_stacks.migration.kubeadm.preflight.report import INPUT, blocker, unknown
@@ -279,6 +280,10 @@ def check_kubernetes_version(cluster: PreflightCluster) -> Iterator[Finding]:
         if (actual := parse_version(text)) and actual.contract != desired.contract:
             message = f"the cluster runs {actual}, but the Talos nodes would get {desired}"
             hint = "set versions.kubernetes to the running version, and upgrade after the migration"
+            if len(kubeadm_node_objects(cluster)) < len(cluster.all("Node")):
+                hint = (
+                    "the nodes that have joined keep their version until the migration ends, so go back or waive this"
+                )
             yield blocker(location, message, hint, str(actual))
 
 
@@ -297,7 +302,7 @@ def check_networks(cluster: PreflightCluster) -> Iterator[Finding]:
         (("networking", "dnsDomain"), config.dns_domain, "network.dnsDomain", (network.dns_domain,)),
         (("controlPlaneEndpoint",), url, "endpoint", (stack_url,)),
     ):
-        if [*map(_canonical, actual.split(","))] != [*map(str, desired)]:
+        if [*map(canonical, actual.split(","))] != [*map(str, desired)]:
             current = f"the cluster uses {actual}" if actual else "is missing"
             message = f"{current}, but the Talos nodes would get {','.join(map(str, desired))}"
             hint = f"set this and {key} to the value that the cluster uses, or waive this (object: {path[-1]})"
@@ -318,10 +323,11 @@ def _replaces_endpoint(cluster: PreflightCluster) -> bool:
     if topology is None or topology.kubeadm is None or not cluster.configuration.endpoint:
         return False
     is_waived = any(name in topology.kubeadm.waived for name in ("networks", "networks@controlPlaneEndpoint"))
-    return is_waived and _canonical(endpoint_url(cluster)) != replace(topology.endpoint, given="").url
+    return is_waived and canonical(endpoint_url(cluster)) != replace(topology.endpoint, given="").url
 
 
-def _canonical(text: str) -> str:
+def canonical(text: str) -> str:
+    """Return a subnet, a domain or a URL as a topology spells it."""
     with suppress(ValueError):
         return str(ip_network(normalize_subnet(text)))
     return text.lower()
