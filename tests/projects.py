@@ -7,6 +7,7 @@ from zipfile import ZipFile
 
 import yaml
 
+from talos_stacks.engine.project_update.release_files import files_of, project_files
 from talos_stacks.project.environment import installation_of
 from tests.compatibility.releases import FORMAT_2
 
@@ -22,6 +23,11 @@ def _archive(name: str, folder: str = "") -> dict[str, bytes]:
 def released_files(release: str) -> dict[str, bytes]:
     """Return the Pulumi.yaml, stack files and patches in a release's checkout."""
     return _archive(release, "project/")
+
+
+def files_with_all_extras() -> dict[str, bytes]:
+    """Return this release's files for a project with every pipeline, as earlier releases wrote it."""
+    return project_files([*files_of(["github", "gitlab", "operator", "renovate"]), "patches/README.md"])
 
 
 def write_files(folder: Path, files: dict[str, bytes]) -> Path:

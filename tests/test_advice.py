@@ -24,7 +24,6 @@ ALLOWED = {
     "talos_stacks/migration/sources/states.py": "`pulumi refresh` and `pulumi up`|`pulumi stack export",
     "talos_stacks/project/requirements.py": "make setup",
     "talos_stacks/project/missing_fixes.py": "make setup",
-    "talos_stacks/engine/tools/plugins.py": "make setup",
     "talos_stacks/engine/invocation.py": "run `pulumi up`",
 }
 """The commands for plain Pulumi or another Pulumi program, and the one that installs a project's own talos-stacks."""
@@ -43,8 +42,6 @@ def test_templates_and_stack_files_advise_only_talos_stacks(pattern: str) -> Non
     lines = [line for path in ROOT.glob(pattern) for line in path.read_text(encoding="utf-8").splitlines()]
     if pattern == "Pulumi.*.yaml":  # These belong to a clone, where `pulumi install` does not install our command.
         lines = [line.replace("pulumi config set --secret", "") for line in lines]
-    if pattern.endswith("template/*.md"):  # It takes the place of `pulumi install`.
-        lines = [line.replace("run `make setup` first", "") for line in lines]
     assert lines and list(filter(ADVICE.search, lines)) == []
 
 

@@ -10,5 +10,5 @@
   `preparation` has what an update does only once. The other modules are single gates, and helpers.
 - `time_limit` ends the update between two nodes.
 
-See docs/how-to/rollouts.md, and docs/maintainers/decisions.md for the reasons.
+See docs/how-to/rollouts.md.
 """

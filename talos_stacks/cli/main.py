@@ -25,6 +25,8 @@ _SYNONYMS = {
     **{f"lab-{name}": f"lab {name}" for name in ("shell", "status", "down")},
     **{name: f"pulumi {name}" for name in ("config", "refresh", "stack", "state")},
     "talosconfig": "access --role os:admin --out talosconfig",
+    "docs": "manual",
+    "install": "setup",
     "version": "--version",
     "plan": "preview",
     "scan": "discover",
@@ -71,7 +73,7 @@ class _Root(Group):
         formatter.write_dl((f"{heading}:", ", ".join(names)) for heading, names in others)
         formatter.write_paragraph()
         formatter.write_text("Exit codes: 0 success, 1 error, 2 differences or findings")
-        formatter.write_text("More: `talos-stacks COMMAND --help`, `--help-all` and `--version`.")
+        formatter.write_text("More: `talos-stacks manual`, `COMMAND --help`, `--help-all` and `--version`.")
 
 
 def import_command(name: str) -> click.Command | None:

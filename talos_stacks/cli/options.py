@@ -21,7 +21,7 @@ from talos_stacks.project import (
     stack_names,
 )
 from talos_stacks.project.environment import restore_environment
-from talos_stacks.project.manual import restore_manual
+from talos_stacks.project.ignored_files import restore_ignored_files
 from talos_stacks.project.release import describe_newer_project
 
 if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
@@ -65,14 +65,14 @@ def reject_with_all(options: Options, *names: str) -> None:
 
 
 def prepare_project(options: Options, command: str) -> None:
-    """Restore the manual. Raises CliError if a newer release has written the project, except for a few commands."""
+    """Restore the schema. Raises CliError if a newer release has written the project, except for a few commands."""
     try:
         folder = project_folder(options)
     except CliError:  # The command reports that, if it needs a project.
         return
     problem = describe_newer_project(folder)
-    if problem or command != "update":  # An update renews the manual itself, after its question.
-        restore_manual(folder)
+    if command != "update":  # An update renews the schema itself, after its question.
+        restore_ignored_files(folder)
     if not problem:
         return
     if _ALLOWED_IN_NEWER_PROJECT.isdisjoint((command, command.split()[0])):

@@ -29,6 +29,9 @@ _BUILT_IN_PATH = re.compile(
     r"(?:(?:all|controlplane|worker|platform/[^/]+)/[0-6][0-9]-|manifests/[^/]+/)[a-z0-9-]+\.yaml(?:\.j2)?"
 )
 _COMMENT = re.compile(rb"\{#.*?#\}\r?\n?", re.DOTALL)
+_HALF = 4
+REMOVED_PATCH = "one that this release has removed"
+"""Stands for a built-in patch whose path the lock file does not reveal."""
 _UPDATE = "run `talos-stacks update --dry-run` to review the changes, then `talos-stacks update`"
 
 
@@ -63,6 +66,11 @@ def fingerprints() -> Mapping[str, str]:
     return {source: _fingerprint(path.read_bytes()) for source, path in built_in_patches().items()}
 
 
+def short_fingerprints() -> dict[str, str]:
+    """Return the lock file's word for each built-in patch: one half for its path, and one for its content."""
+    return {source: digest(source.encode())[:_HALF] + value[:_HALF] for source, value in fingerprints().items()}
+
+
 def _fingerprint(content: bytes) -> str:
     """Return a digest that ignores Jinja comments, which do not affect the rendering."""
     return digest(_COMMENT.sub(b"", content))
@@ -70,6 +78,11 @@ def _fingerprint(content: bytes) -> str:
 
 def changed_since(lock: ProjectLock | None) -> list[str]:
     """Return the built-in patches that were added, changed or removed since the release in the lock file."""
+    if lock and lock.patch_fingerprints:
+        locked, current = lock.patch_fingerprints.split(), short_fingerprints()
+        changed = [source for source, word in current.items() if word not in locked]
+        removed = {word[:_HALF] for word in locked} - {word[:_HALF] for word in current.values()}
+        return [*changed, REMOVED_PATCH] if removed else changed
     if lock is None or not lock.built_in_patches:
         return []
     return sorted({source for source, _ in fingerprints().items() ^ lock.built_in_patches.items()})

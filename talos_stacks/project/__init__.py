@@ -12,7 +12,7 @@ PROJECT = "talos-stacks"
 LOCK_FILE = "talos-stacks.json"
 """The file in which ``talos-stacks new`` and ``talos-stacks update`` record what they wrote."""
 SCHEMA_FILE = "docs/stack.schema.json"
-"""The JSON schema of stack files in a project."""
+"""The JSON schema of stack files, in a project and below ``DATA``."""
 PACKAGE = Path(__file__).resolve().parents[1]
 """The folder of the installed package."""
 DATA = PACKAGE / "data" if (PACKAGE / "data").is_dir() else PACKAGE.parent
@@ -93,6 +93,11 @@ def is_project(folder: Path) -> bool:
     is_ours = is_ours or any(map(_describes_cluster, folder.glob("Pulumi.*.yaml")))
     # With `main`, the file only points to a project elsewhere, as the lab's copy does.
     return is_ours and not re.search("^main:", text, re.M)
+
+
+def cluster_stacks(folder: Path) -> list[str]:
+    """Return the names of the stacks whose file has a cluster, and not only a foundation."""
+    return [name for name in stack_names(folder) if _describes_cluster(folder / f"Pulumi.{name}.yaml")]
 
 
 def _describes_cluster(stack_file: Path) -> bool:

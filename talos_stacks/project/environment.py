@@ -86,7 +86,7 @@ def restore_environment(folder: Path) -> None:
     environment = folder / ".venv"
     if not runs_in_virtualenv() or (environment.exists() and not _has_lost_installation(environment)):
         return
-    # `make setup` creates a .venv that is still missing, and `check` reports an invalid lock file.
+    # `talos-stacks setup` creates a .venv that is still missing, and `check` reports an invalid lock file.
     with contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError):
         if json.loads((folder / LOCK_FILE).read_bytes())["version"] == installed_release():
             read_installation(environment)

@@ -20,8 +20,9 @@ from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
 from talos_stacks.project import PACKAGE
 from talos_stacks.project.environment import installation_of, reads_running_installation, runs_in_virtualenv
-from talos_stacks.project.install_packages import install
-from talos_stacks.project.requirements import package_of, release_pins
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, install
+from talos_stacks.project.managed_files import FileChange, staged
+from talos_stacks.project.requirements import files_to_install, package_of, release_pins
 
 _VENV = ".venv"
 _BUILDS = ".venvs"
@@ -42,7 +43,7 @@ def plan_environment(
     """Return what .venv needs."""
     venv = project / _VENV
     target = Path(os.path.realpath(venv))
-    if not target.exists():  # without a virtual environment to read, `make setup` creates one
+    if not target.exists():  # without a virtual environment to read, `talos-stacks setup` creates one
         return EnvironmentAction.LINK if runs_in_virtualenv() else EnvironmentAction.KEEP
     if venv.is_symlink() and not target.is_relative_to(project) and runs_in_virtualenv():
         return EnvironmentAction.LINK
@@ -78,20 +79,20 @@ def _has_this_release(environment: Path, built_in_patches: Mapping[str, Path]) -
 
 
 @contextmanager
-def prepared_environment(
-    project: Path, action: EnvironmentAction, requirements: Path, hashes: Path | None
-) -> Iterator[Path | None]:
-    """Yield the new build for ``switch_environment``, if one is needed. An unused build is removed."""
-    if action is not EnvironmentAction.REBUILD:
-        yield None
-        return
+def built_environment(project: Path, requirements: str, hashes: str) -> Iterator[Path]:
+    """Yield a new build for ``switch_environment``, from the requirements files' text. An unused one is removed."""
     builds = project / _BUILDS
     builds.mkdir(exist_ok=True)
     (builds / ".gitignore").write_text("*\n", encoding="utf-8")
     environment = Path(tempfile.mkdtemp(prefix="venv-", dir=builds))
     try:
         environment.chmod(builds.stat().st_mode)
-        _build(project, environment, requirements, hashes)
+        files = files_to_install(requirements, hashes)
+        changes = [FileChange(name, None, text.encode("utf-8-sig", "replace")) for name, text in files.items()]
+        # The temporary files are in the project, because `-r` and `--find-links` are relative to them.
+        with staged(project, changes) as pairs:
+            paths = {target.name: temporary for temporary, target in pairs if temporary}
+            _build(project, environment, paths[REQUIREMENTS], paths.get(HASHES))
         yield environment.relative_to(project)
     finally:
         if Path(os.path.realpath(project / _VENV)) != environment.resolve():
@@ -114,7 +115,7 @@ def _build(project: Path, environment: Path, requirements: Path, hashes: Path | 
     }
     for name, step in steps.items():
         if step():
-            hint = "fix the error above, or remove .venv so that the update makes it read this installation"
+            hint = "fix the error above, or remove .venv and run `talos-stacks update` to use this installation"
             raise CliError(f"cannot rebuild .venv: {name} failed; nothing was updated\n{hint}")
 
 

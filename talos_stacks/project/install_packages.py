@@ -141,4 +141,3 @@ if __name__ == "__main__":
             "(docs/how-to/install.md#add-a-package).\n"
         )
         sys.exit(exit_code)
-    subprocess.run([sys.executable, "-I", "-m", "talos_stacks.project.manual"], check=False)

@@ -21,6 +21,7 @@ _KEYS = {
     "version": ("version", str),
     "useBuiltInPatches": ("uses_built_in_patches", bool),
     "builtInPatches": ("built_in_patches", dict),
+    "patchFingerprints": ("patch_fingerprints", str),
     "obsoletePatches": ("obsolete_patches", list),
     "files": ("files", dict),
     "pins": ("pins", list),
@@ -42,17 +43,20 @@ class ProjectLock:
     uses_built_in_patches: bool = True
     """False if patches/ still holds a full set of copies, because ``update`` could not replace them."""
     built_in_patches: Mapping[str, str] = field(default_factory=dict)
-    """The fingerprint of each built-in patch of that release, by its path below patches/."""
+    """The fingerprint of each built-in patch by its path below patches/, as releases up to 0.11.0 wrote it."""
     obsolete_patches: list[str] = field(default_factory=list)
     """Copies that an unfinished ``update`` is deleting. They are ignored, so that all of them go out of use at once."""
     files: Mapping[str, str] = field(default_factory=dict)
     """The digest of each file as that release ships it, by its path in the project."""
     pins: list[str] = field(default_factory=list)
     """The dependency pins that the release wrote to requirements.txt."""
+    patch_fingerprints: str = ""
+    """One word for each built-in patch of the release, from which a later release learns which ones it has changed."""
 
     def text(self) -> str:
-        """Return the content of the lock file."""
-        return json.dumps({key: getattr(self, name) for key, (name, _) in _KEYS.items()}, indent=2) + "\n"
+        """Return the content of the lock file, without the keys that have their default."""
+        names = {key: name for key, (name, _) in _KEYS.items() if getattr(self, name) != getattr(ProjectLock(), name)}
+        return json.dumps({key: getattr(self, name) for key, name in names.items()}, indent=2) + "\n"
 
 
 def read_lock(project: Path) -> ProjectLock | None:

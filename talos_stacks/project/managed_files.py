@@ -1,11 +1,11 @@
-"""Plan and write the changes to the files that come from a release: Makefile, launcher, pipelines and docs."""
+"""Plan and write the changes to the files that come from a release: Makefile, launcher and pipelines."""
 
 import os
 import re
 import shutil
 import subprocess
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
@@ -13,11 +13,12 @@ from pathlib import Path, PurePosixPath
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.project.git_ignore import is_tracked, tracks_any
-from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode
+from talos_stacks.project import SCHEMA_FILE, cluster_stacks
+from talos_stacks.project.git_ignore import tracks_any
+from talos_stacks.project.ignored_files import plan_ignored_files
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
 from talos_stacks.project.lock import ProjectLock, digest, file_history, is_linked, read_file
-from talos_stacks.project.manual import is_page, plan_manual
-from talos_stacks.project.requirements import REQUIREMENTS_FILES, merge_requirements
+from talos_stacks.project.requirements import REQUIREMENTS_FILES, merge_requirements, read_requirements
 
 LAUNCHER = "provider/pulumi-resource-talos-lifecycle"
 INSTALLER = "install_packages.py"
@@ -32,6 +33,7 @@ _REQUIRED = ("Makefile", "__main__.py", LAUNCHER, INSTALLER)
 """Files that are restored if they are missing. Any other file that the user deleted stays deleted."""
 _SNAPSHOTS = b"*.db.age"
 """The rule in .gitignore for etcd snapshots."""
+_ADDED_RULES = (_SNAPSHOTS, f"/{SCHEMA_FILE}".encode())
 _WORKFLOWS = "pipelines/github/"
 _RUN_WITH_SECRETS = ("pipelines/", "Makefile", INSTALLER)
 _REHEARSED = re.compile(rb"\[.*\](?= # the stacks to rehearse)")
@@ -61,16 +63,22 @@ class Changes:
     notes: list[str] = field(default_factory=list)
 
 
-def plan_managed_files(project: Path, release: Mapping[str, bytes], lock: ProjectLock | None) -> Changes:
-    """Return the changes that bring the project's files to ``release``, without touching the user's edits."""
+def plan_managed_files(
+    project: Path, release: Mapping[str, bytes], lock: ProjectLock | None, requested: Collection[str] = ()
+) -> Changes:
+    """Return the changes that bring the project's files to ``release``, without touching the user's edits.
+
+    A ``requested`` file is written even if the user had deleted it.
+    """
     planner = _Planner(project, lock)
-    planner.update_requirements()
+    planner.update_requirements(with_pins=INSTALLER in release)
     for name, content in release.items():
-        if name not in REQUIREMENTS_FILES and not is_page(name):
-            planner.update(name, content)
+        planner.update(name, content)
+    for name in dict.fromkeys(requested):
+        planner.set_up(name, release[name])
     planner.remove_all_but(release)
     planner.remove_aliases()
-    planner.update_manual()
+    planner.update_ignored_files()
     planner.note_committed_snapshots()
     return planner.changes
 
@@ -86,10 +94,10 @@ class _Planner:
             self._written = {name: set(versions) for name, versions in file_history().files.items()}
         self.changes = Changes()
 
-    def update_requirements(self) -> None:
-        text = decode(read_file(self._project, REQUIREMENTS) or b"")
-        hashes = decode(read_file(self._project, HASHES) or b"")
-        texts, notes = merge_requirements(text, self._lock, hashes)
+    def update_requirements(self, *, with_pins: bool) -> None:
+        text = read_requirements(self._project / REQUIREMENTS)
+        hashes = read_requirements(self._project / HASHES)
+        texts, notes = merge_requirements(text, self._lock, hashes, with_pins=with_pins)
         self.changes.notes += notes
         for name in REQUIREMENTS_FILES:
             old = read_file(self._project, name)
@@ -122,18 +130,27 @@ class _Planner:
             else:
                 self._offer(name, new, "has your changes")
 
-    def update_manual(self) -> None:
-        manual = plan_manual(self._project, self._lock.files if self._lock else {}, is_update=True)
-        for name, new in manual.files.items():
-            self.changes.files.append(FileChange(name, read_file(self._project, name), new))
-        for name, page in manual.kept.items():
-            if self._written.get(name) != {digest(page)}:
-                self._offer(name, page, "has your changes")
-        if manual.files and is_tracked(self._project, "docs/reference/changelog.md"):
-            self.changes.notes.append(
-                "the manual no longer needs to be committed; to keep only your own pages in Git,"
-                " run `git rm -rq --cached docs` and `git add docs` after this update"
-            )
+    def set_up(self, name: str, content: bytes) -> None:
+        """Write a requested pipeline where its system reads it, with the project's stacks to rehearse."""
+        own = content
+        if stacks := cluster_stacks(self._project):
+            own = _REHEARSED.sub(lambda _: f"[{', '.join(stacks)}]".encode(), content)
+        wanted = {name: own}
+        if name.startswith(_WORKFLOWS):
+            workflow = _workflow_of(name)
+            wanted = {name: content, workflow: own}
+            if (self._project / workflow).exists() and not (self._project / name).exists():
+                self.changes.notes.append(f"{workflow} exists and is kept; copy {name} beside it, with another name")
+        for path, new in wanted.items():
+            if not (self._project / path).exists():
+                self.changes.files = [change for change in self.changes.files if change.name != path]
+                self._change(path, None, new)
+
+    def update_ignored_files(self) -> None:
+        planned = {change.name for change in self.changes.files}
+        for name, new in plan_ignored_files(self._project).items():
+            if name not in planned:
+                self.changes.files.append(FileChange(name, read_file(self._project, name), new))
 
     def note_committed_snapshots(self) -> None:
         """A new rule in .gitignore does not apply to the files that Git already tracks."""
@@ -145,10 +162,8 @@ class _Planner:
             )
 
     def remove_all_but(self, release: Mapping[str, bytes]) -> None:
-        """Remove the unmodified files in docs/ and pipelines/ that the release no longer has, except for pages."""
-        for name in sorted(self._written.keys() - release.keys()):
-            if is_page(name):
-                continue
+        """Remove the unmodified files in docs/ and pipelines/ that the release no longer has."""
+        for name in sorted(self._written.keys() - release.keys() - {SCHEMA_FILE}):
             parts = PurePosixPath(name).parts
             if name.startswith(("docs/", "pipelines/")) and ".." not in parts and not is_linked(self._project, name):
                 old = read_file(self._project, name)
@@ -176,7 +191,8 @@ class _Planner:
         if is_linked(self._project, name):
             self._offer(name, new, "is behind a symlink")
             return
-        if name.startswith(_WORKFLOWS):  # first, because after an interruption the merge needs the old file again
+        if name.startswith(_WORKFLOWS) and (old is not None or name in self._written):
+            # This comes first, because after an interruption the merge needs the old file again.
             self._update_copy(name, old, new)
         self.changes.files.append(FileChange(name, old, new))
         if name == "pipelines/gitlab.yml" and old is not None:
@@ -186,7 +202,7 @@ class _Planner:
             )
 
     def _update_copy(self, name: str, old: bytes | None, new: bytes) -> None:
-        workflow = name.replace(_WORKFLOWS, ".github/workflows/")
+        workflow = _workflow_of(name)
         copy = read_file(self._project, workflow)
         if copy is None:
             return
@@ -214,14 +230,14 @@ class _Planner:
             self.changes.files.append(FileChange(copy, old, new))
 
     def _add_ignore_rules(self, old: bytes, new: bytes) -> None:
-        """Make a changed .gitignore cover snapshots. Commands add rules to it, so few projects have it unchanged."""
+        """Add the newer rules to a changed .gitignore. Commands add rules to it, so few projects have it unchanged."""
         lines = set(old.splitlines())
-        if {_SNAPSHOTS, b"!" + _SNAPSHOTS}.isdisjoint(lines):
+        rules = {line for line in new.splitlines() if not line.startswith(b"#")}
+        if missing := [rule for rule in _ADDED_RULES if rule in rules and lines.isdisjoint((rule, b"!" + rule))]:
             newline = b"\r\n" if b"\r\n" in old else b"\n"
             separator = newline if old and not old.endswith(b"\n") else b""
-            self._change(".gitignore", old, old + separator + _SNAPSHOTS + newline)
-        rules = {line for line in new.splitlines() if not line.startswith(b"#")}
-        if rules - lines - {_SNAPSHOTS} and not is_linked(self._project, ".gitignore"):
+            self._change(".gitignore", old, old + separator + newline.join(missing) + newline)
+        if rules - lines - {*_ADDED_RULES} and not is_linked(self._project, ".gitignore"):
             self._offer(".gitignore", new, "lacks rules of this release")
 
     def _raise_pulumi_version(self, old: bytes, new: bytes) -> None:
@@ -241,6 +257,10 @@ class _Planner:
             self.changes.notes.append(
                 f"Pulumi.yaml cannot be edited safely; make sure that it has {required[0].decode()}"
             )
+
+
+def _workflow_of(name: str) -> str:
+    return name.replace(_WORKFLOWS, ".github/workflows/")
 
 
 def _changes_only(old: bytes, edited: bytes, line: bytes) -> bool:

@@ -20,6 +20,7 @@ from talos_stacks.project.install_packages import (
     RELEASE,
     REQUIREMENTS,
     WHEELS_ONLY,
+    decode,
     entries_in,
     requirement_of,
     without_comment,
@@ -49,6 +50,11 @@ _Hashes = dict[str, dict[str, str]]
 _GENERATED_COMMENTS = (LOCAL_NOTE, UNKNOWN_NOTE, LATEST_RELEASE, "# Only this machine has it.")
 _URL = re.compile(r"@ *([^\s#]+)")
 _LOCAL_URL = re.compile(r"@ *(?:git\+)?file:")
+
+
+def read_requirements(path: Path) -> str:
+    """Return the text of a requirements file, or "" if it does not exist."""
+    return decode(path.read_bytes()) if path.exists() else ""
 
 
 def package_of(entry: str) -> str:
@@ -153,6 +159,15 @@ def requirement_files(release: Sequence[str], own: Sequence[str] = (), previous:
     }
 
 
+def files_to_install(text: str, hashes: str) -> dict[str, str]:
+    """Return a project's requirements files with the locked dependencies, which only a project with CI commits."""
+    generated = {WHEELS_ONLY, *release_pins()}
+    entries = [entry for entry in entries_in(text) if without_hashes(entry).strip() not in generated]
+    release = [entry for entry in entries if package_of(entry) == PROJECT]
+    own = with_moved_hashes([entry for entry in entries if entry not in release], hashes)
+    return requirement_files(release, list(own), f"{text}\n{hashes}")
+
+
 def _with_hash_in_url(entry: str) -> str:
     """Add an entry's ``--hash`` to its URL, where pip checks it without requiring one for every other line."""
     option = HASH_OPTION.search(without_comment(entry))
@@ -234,16 +249,19 @@ def _archive_hash(url: str, archive: dict[str, Any]) -> str:
     return ""
 
 
-def merge_requirements(text: str, lock: ProjectLock | None, hashes: str = "") -> tuple[dict[str, str], list[str]]:
+def merge_requirements(
+    text: str, lock: ProjectLock | None, hashes: str = "", *, with_pins: bool = True
+) -> tuple[dict[str, str], list[str]]:
     """Return the new text of each requirements file by its name, and notes for the user.
 
     The lines that a release wrote are replaced, and the user's lines follow them. The user's version of a dependency
     wins, unless talos-stacks requires exactly one version of it: pip could then install nothing.
-    ``hashes`` is the text of the second file, if the project has one.
+    ``hashes`` is the text of the second file, if the project has one. Without ``with_pins``, the dependencies are
+    left to ``files_to_install``.
     """
     installed = importlib.metadata.distribution(PROJECT)
     pins = release_pins()
-    generated = {WHEELS_ONLY, *pins, *(lock.pins if lock and lock.pins else file_history().pins)}
+    generated = {WHEELS_ONLY, *pins, *(lock.pins if lock and (lock.pins or lock.files) else file_history().pins)}
     exact = {package_of(line) for line in installed.requires or () if "==" in line.partition(";")[0]}
     pinned = set(map(package_of, pins))
     release, own, notes = [], [], []
@@ -267,7 +285,10 @@ def merge_requirements(text: str, lock: ProjectLock | None, hashes: str = "") ->
     else:
         name = PROJECT + release_extras(requirement)
         release = [line.replace(f"{PROJECT} @", f"{name} @", 1) for line in release_lines()]
-    return requirement_files(release, list(with_moved_hashes(own, hashes)), f"{text}\n{hashes}"), notes
+    own = list(with_moved_hashes(own, hashes))
+    if not with_pins:
+        return {REQUIREMENTS: _join(*release, *own)}, notes
+    return requirement_files(release, own, f"{text}\n{hashes}"), notes
 
 
 def _is_better_source(requirement: str, version: str, lock: ProjectLock | None) -> bool:

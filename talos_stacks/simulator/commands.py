@@ -15,7 +15,7 @@ from talos_stacks.engine.tools import ToolError
 from talos_stacks.findings import join_names
 from talos_stacks.project import stack_names
 from talos_stacks.project.environment import restore_environment
-from talos_stacks.project.manual import restore_manual
+from talos_stacks.project.ignored_files import restore_ignored_files
 from talos_stacks.simulator import control, settings
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab import lifecycle
@@ -71,7 +71,7 @@ def _lab_and_stack(lab: Selection) -> tuple[Run, StackFile]:
     """Validate the LAB_* variables, and return the named lab with its stack file."""
     settings.check()
     restore_environment(lab.project)
-    restore_manual(lab.project)
+    restore_ignored_files(lab.project)
     return _compatible_lab(lab), read(lab.stack, lab.project.resolve())
 
 

@@ -55,9 +55,11 @@ def test_new_patch_is_checked_compared_and_explained(project: Path, run: Run) ->
 def test_copied_stack_tries_a_patch_alone_and_promotes_it(project: Path, run: Run) -> None:
     staging, patch = example("second-environment", "Pulumi.staging"), example("second-environment", "max-map-count")
     prod = staging.replace("staging", "prod").replace("10.9.0.2", "10.9.0.1").replace("S2", "S1")
-    write(project, {"Pulumi.prod.yaml": prod, "Pulumi.staging.yaml": staging.replace("10.9.0.20", "10.9.0.10")})
-    assert_documented("second-shared-vip", run("check")[2])
-    write(project, {"Pulumi.staging.yaml": staging})
+    write(project, {"Pulumi.prod.yaml": prod})
+    assert_documented("second-missing", run("new", "staging", "--from", "prod")[2])
+    answers = ("network.vip=10.9.0.20", "nodes[0].address=10.9.0.21", "nodes[0].installDisk.serial=S2")
+    assert run("new", "staging", "--from", "prod", *(f"--set={answer}" for answer in answers))[0] == 0
+    assert (project / "Pulumi.staging.yaml").read_text().partition("\n")[2] == staging.partition("\n")[2]
     commit(project)
 
     tried = patch.split()[1]

@@ -17,7 +17,7 @@ import yaml
 from talos_stacks.cli.commands.new.questions import all_keys, prompt, value_error
 from talos_stacks.cli.main import main
 from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.engine.project_update.release_files import project_files
+from talos_stacks.project.requirements import release_lines
 from tests.cli.new_answers import DISK, GATEWAY, GUIDES, ID, PLATFORMS, VARIANTS, arguments
 from tests.cli.support import ROOT, Run
 from tests.docs.examples import guide_cluster
@@ -51,7 +51,7 @@ def test_new_project_is_valid_and_prints_next_steps(platform: str, tmp_path: Pat
         "mine-worker-01",
     ]
     assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
-    assert {path.name for path in (project / "patches").rglob("*")} == {"README.md", "all", "controlplane", "worker"}
+    assert {path.name for path in (project / "patches").rglob("*")} == {"all", "controlplane", "worker"}
 
 
 @pytest.mark.parametrize(
@@ -135,15 +135,6 @@ def test_project_without_patches_folder_supports_every_offline_command(run: Run,
     assert code == 2 and "KubePrismConfig:port: 7445 -> 7446" in out
 
 
-def test_project_gets_the_manual_without_examples() -> None:
-    docs = {name for name in project_files() if name.startswith("docs/")}
-    pages = {
-        path.relative_to(ROOT).as_posix() for pattern in ("*.md", "*.png") for path in ROOT.glob(f"docs/**/{pattern}")
-    }
-    assert {page for page in pages if not page.startswith("docs/examples/")} <= docs
-    assert not [name for name in docs if name.startswith("docs/examples/")]
-
-
 WHEEL = "https://git.example.net/releases/v0.1.0/talos_stacks-0.1.0-py3-none-any.whl"
 
 
@@ -165,7 +156,7 @@ def test_requirement_points_to_the_install_source(
     recorded = None if origin is None else json.dumps(origin)
     installed = SimpleNamespace(version="0.1.0", read_text={"direct_url.json": recorded}.get)
     monkeypatch.setattr("importlib.metadata.distribution", lambda _: installed)
-    lines = project_files()["requirements.txt"].decode().splitlines()
+    lines = release_lines()
     assert next(line for line in lines if not line.startswith("#")) == requirement
 
 
@@ -310,7 +301,7 @@ def test_name_from_the_command_line_is_asked_for_only_if_invalid(name, times, ru
         return "prod" if question.key == "name" else default
 
     monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
-    monkeypatch.setattr(sys.modules[prompt.__module__], "_read_answer", answer)
+    monkeypatch.setattr(sys.modules[prompt.__module__], "read_answer", answer)
     code, _, err = run("new", "mine", *arguments("bare-metal", name=name))
     assert (code, asked.count("name")) == (0, times), err
     assert (tmp_path / "mine" / "Pulumi.prod.yaml").exists()

@@ -1,113 +1,104 @@
-"""A project has the manual that messages cite, and commits only its own pages."""
+"""The manual is read from the package, and a project commits neither it nor the schema."""
 
-import os
+import json
 import shutil
 import subprocess
-from unittest.mock import Mock
 
 import pytest
 
 from talos_stacks.engine.project_update.release_files import write_project
-from talos_stacks.project import LOCK_FILE, manual
+from talos_stacks.project import DATA, LOCK_FILE, SCHEMA_FILE, ignored_files
+from talos_stacks.project.lock import digest
 from tests.projects import files_added_by_git, read_files, write_files
 
-CHANGELOG = "docs/reference/changelog.md"
-OLD = {"docs/index.md": b"old", "docs/how-to/merged.md": b"old", CHANGELOG: b"old"}
-NEW = {"docs/index.md": b"new", "docs/how-to/added.md": b"new", CHANGELOG: b"new"}
+PAGES = {"docs/index.md": b"old", "docs/how-to/merged.md": b"old"}
 OWN = {"docs/ours.md": b"ours", "docs/how-to/ours.md": b"ours"}
+RULES = b"# The manual of talos-stacks, which writes these rules.\n/index.md\n/how-to/merged.md\n# End of the manual\n"
 
 
 @pytest.fixture
-def install(tmp_path, monkeypatch):
-    def pretend(version, pages):
-        monkeypatch.setattr(manual, "DATA", write_files(tmp_path / version, pages))
-        monkeypatch.setattr(manual, "installed_release", lambda: version)
-
-    return pretend
-
-
-@pytest.fixture
-def project(tmp_path, install):
-    install("1", OLD)
-    write_project(tmp_path / "project")
-    return write_files(tmp_path / "project", OWN)
-
-
-def pages_in(project):
-    return {name: content for name, content in read_files(project).items() if manual.is_page(name)}
-
-
-def committed_docs(project):
-    return {name for name in files_added_by_git(project) if name.startswith("docs/")} - {"docs/stack.schema.json"}
-
-
-def test_only_own_pages_are_committed_and_a_command_restores_the_others(tmp_path, run):
+def project(tmp_path):
+    """A project with the copy of the manual that an earlier release wrote."""
     write_project(project := tmp_path / "project")
-    assert committed_docs(write_files(project, OWN)) == OWN.keys()
+    digests = {name: digest(content) for name, content in PAGES.items()}
+    lock = json.loads((project / LOCK_FILE).read_text())
+    lock["files"] |= {**digests, SCHEMA_FILE: "0"}
+    files = {LOCK_FILE: json.dumps(lock).encode(), "docs/.manual-record": json.dumps({"pages": digests}).encode()}
+    return write_files(project, {**files, **PAGES, **OWN, "docs/.gitignore": RULES})
+
+
+def docs_in(project):
+    return {
+        name: text for name, text in read_files(project).items() if name.startswith("docs/") and name != SCHEMA_FILE
+    }
+
+
+@pytest.mark.parametrize(
+    "citation",
+    ["docs/how-to/nodes.md#retire-a-node", "(docs/how-to/nodes.md#retire-a-node).", "../how-to/nodes.md#retire-a-node"],
+)
+def test_citation_prints_only_its_section(citation, run):
+    code, out, _ = run("manual", citation)
+    assert code == 0 and out.startswith("## Retire a node\n") and "\n## " not in out and "<!--" not in out
+
+
+def test_index_and_pages_are_printed_outside_of_a_project(run, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert "how-to/upgrade.md" in run("manual")[1]
+    assert run("manual", "upgrade") == run("manual", "how-to/upgrade.md") == run("manual", "docs/how-to/upgrade.md")
+
+
+@pytest.mark.parametrize(
+    ("citation", "error"),
+    [
+        ("upgrad", 'no page upgrad (did you mean "upgrade"?)'),
+        ("../CONTRIBUTING.md", "no page"),
+        ("nodes#retire-node", 'no section retire-node (did you mean "retire-a-node"?)'),
+    ],
+)
+def test_unknown_page_or_section_is_an_error(citation, error, run):
+    code, _, err = run("manual", citation)
+    assert code == 1 and error in " ".join(err.split())
+
+
+def test_schema_is_ignored_and_a_command_restores_it(tmp_path, run):
+    write_project(project := tmp_path / "project")
+    assert SCHEMA_FILE not in files_added_by_git(project) and docs_in(project) == {}
     subprocess.run(["git", "clean", "-qdfx"], cwd=project, check=True)
-    assert pages_in(project) == OWN
     run("update", "--dry-run", "--project", str(project))
-    assert pages_in(project) == OWN
+    assert not (project / SCHEMA_FILE).exists()
     run("stacks", "--project", str(project))
-    assert pages_in(project) == manual.shipped_pages() | OWN and committed_docs(project) == OWN.keys()
+    assert (project / SCHEMA_FILE).read_bytes() == (DATA / SCHEMA_FILE).read_bytes()
 
 
 @pytest.mark.parametrize("command", [["stacks"], ["update", "--yes"]])
-def test_colleague_who_pulls_an_update_gets_its_manual(command, project, install, run, tmp_path):
+def test_colleague_who_pulls_an_update_loses_the_old_manual(command, project, run, tmp_path):
     colleague = shutil.copytree(project, tmp_path / "colleague")
-    install("2", NEW)
     run("update", "--yes", "--project", str(project))
     shutil.copy(project / LOCK_FILE, colleague)
-    assert "your changes" not in run(*command, "--project", str(colleague))[1]
-    assert pages_in(project) == pages_in(colleague) == NEW | OWN and committed_docs(colleague) == OWN.keys()
+    run(*command, "--project", str(colleague))
+    assert docs_in(project) == docs_in(colleague) == OWN
 
 
-def test_committed_manual_changes_only_in_an_update_which_says_how_to_untrack_it(project, install, run):
-    for path in project.glob("docs/.*"):
-        path.unlink()
-    assert committed_docs(project) == {*OLD, *OWN}
-    install("2", NEW)
-    manual.restore_manual(project)
-    assert pages_in(project) == NEW | OLD | OWN
-    assert "`git rm -rq --cached docs`" in run("update", "--yes", "--project", str(project))[1]
-    files_added_by_git(project)
-    subprocess.run(["git", "rm", "-rq", "--cached", "docs"], cwd=project, check=True)
-    assert pages_in(project) == NEW | OWN and committed_docs(project) == OWN.keys()
+def test_files_that_may_be_committed_change_only_in_an_update(project, run):
+    before = read_files(write_files(project, {SCHEMA_FILE: b"old"}))
+    run("stacks", "--project", str(project))
+    assert read_files(project) == before
 
 
-def test_changed_page_is_kept_and_can_be_committed(project, install, run):
-    changed = {"docs/index.md": b"ours", "docs/how-to/merged.md": b"ours"}
-    os.utime(project / "docs/.manual-record", (0, 0))
-    manual.restore_manual(write_files(project, changed))
-    assert committed_docs(project) == {*OWN, *changed}
-    install("2", NEW)
-    assert "docs/index.md has your changes" in run("update", "--yes", "--project", str(project))[1]
-    assert pages_in(project) == NEW | OWN | changed
-
-
-def test_own_ignore_rules_are_extended_only_by_an_update(project, run, capsys):
-    write_files(project, {"docs/.gitignore": b"/site", "docs/site/index.html": b""})
-    (project / CHANGELOG).unlink()
-    manual.restore_manual(project)
-    assert (project / "docs/.gitignore").read_bytes() == b"/site"
-    assert "`talos-stacks update`" in capsys.readouterr().err
+def test_changed_page_and_own_ignore_rules_are_kept(project, run):
+    write_files(project, {"docs/index.md": b"ours", "docs/.gitignore": b"/site\n" + RULES})
     run("update", "--yes", "--project", str(project))
-    assert committed_docs(project) == OWN.keys() and "/.gitignore" not in (project / "docs/.gitignore").read_text()
+    assert docs_in(project) == {**OWN, "docs/index.md": b"ours", "docs/.gitignore": b"/site\n"}
 
 
-@pytest.mark.parametrize("name", ["docs", "docs/how-to"])
-def test_nothing_is_written_through_a_link(name, project, tmp_path):
-    shutil.rmtree(project / name)
+def test_nothing_is_written_through_a_link_and_a_failure_stops_no_command(tmp_path):
+    write_project(project := tmp_path / "project")
+    shutil.rmtree(project / "docs")
     (tmp_path / "shared").mkdir()
-    (project / name).symlink_to(tmp_path / "shared")
-    manual.restore_manual(project)
+    (project / "docs").symlink_to(tmp_path / "shared")
+    ignored_files.restore_ignored_files(project)
     assert read_files(tmp_path / "shared") == {}
-
-
-def test_current_copy_is_not_read_and_a_failure_stops_no_command(project, monkeypatch):
-    monkeypatch.setattr(manual, "plan_manual", plan := Mock(side_effect=PermissionError))
-    manual.restore_manual(project)
-    assert not plan.called
-    (project / CHANGELOG).unlink()
-    manual.restore_manual(project)
-    assert plan.called
+    (project / "docs").unlink()
+    (project / "docs").touch()
+    ignored_files.restore_ignored_files(project)

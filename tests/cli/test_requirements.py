@@ -15,14 +15,14 @@ from zipfile import ZipFile
 
 import pytest
 
-from talos_stacks.engine.project_update.release_files import project_files, write_project
+from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.project import missing_fixes, requirements
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, entries_in, install
 from talos_stacks.project.lock import ProjectLock
 from talos_stacks.project.requirements import merge_requirements, pins_in, release_pins
 from tests.checkout import ROOT
 from tests.compatibility.releases import FORMAT_6, unpack
-from tests.projects import old_project, write_files
+from tests.projects import files_with_all_extras, old_project, write_files
 
 pytestmark = pytest.mark.slow
 
@@ -63,7 +63,7 @@ def test_every_source_gets_hashes_and_no_index_is_asked_for_our_name(
     origin, hashed_file, is_warned, installed_from, tmp_path, capsys
 ):
     installed_from(origin)
-    write_project(tmp_path)
+    write_project(tmp_path, ["gitlab"])
     text, hashed = (tmp_path / REQUIREMENTS).read_text(), hashed_pins((tmp_path / hashed_file).read_text())
     assert re.findall(r"^talos-stacks\W+", text, re.M) == ["talos-stacks @ "] and "\n--only-binary :all:\n" in text
     assert {*release_pins()} <= {*hashed} and len(hashed) > 50
@@ -146,7 +146,7 @@ def test_hash_that_pip_rejects_stays_where_the_user_can_remove_it(source, origin
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "latin-1"])
 def test_update_keeps_own_lines_in_each_encoding_that_pip_reads(encoding, tmp_path, run):
-    write_project(tmp_path)
+    write_project(tmp_path, ["gitlab"])
     (tmp_path / REQUIREMENTS).write_text(f"# coding: {encoding}\n./büro\nmine==1 --hash=sha256:56ef\n", encoding)
     assert SECTION not in run("update", "--project", str(tmp_path), "--yes")[1]
     assert "is up to date" in run("update", "--project", str(tmp_path))[1]
@@ -298,14 +298,16 @@ def test_update_gives_a_released_project_the_pipelines_and_the_hashes(released, 
         installed_from(origin)
         code, out, _ = run("update", "--project", str(released), "--yes")
         assert code == 0 and SECTION not in out and "--hash=" not in out
-        for name, content in project_files().items():
-            if name.startswith(("pipelines/", "requirements", "Makefile", "install_packages.py")):
+        for name, content in files_with_all_extras().items():
+            if name.startswith(("pipelines/", "Makefile", "install_packages.py")):
                 assert (released / name).read_bytes() == content, name
+        for name, text in requirements.requirement_files(requirements.release_lines()).items():
+            assert (released / name).read_text() == text, name
     assert not (released / HASHES).exists()
 
 
 def test_edited_and_copied_files_are_reported_until_they_have_the_fixes(released, run, tmp_path, monkeypatch):
-    shipped = {name: content for name, content in project_files().items() if name.startswith("pipelines/")}
+    shipped = {name: content for name, content in files_with_all_extras().items() if name.startswith("pipelines/")}
     shipped["pipelines/gitlab.yml"] = b"job:\n  image: python:3@sha256:12ab\n"
     monkeypatch.setattr(missing_fixes, "DATA", write_files(tmp_path / "release", shipped))
     edited = ["Makefile", "pipelines/github/drift.yml", "pipelines/gitlab.yml", "pipelines/operator.yaml"]
@@ -317,7 +319,7 @@ def test_edited_and_copied_files_are_reported_until_they_have_the_fixes(released
     assert "update/pipelines/github/drift.yml. Until then, it lacks any security fix of this release" in out
     for report in (out, run("update", "--project", str(released))[1]):
         assert {*re.findall(r"^  (\S+): ", report.partition(SECTION)[2], re.M)} == {*edited, copy}
-    merged = project_files() | shipped
+    merged = files_with_all_extras() | shipped
     write_files(released, {name: merged[name] + b"# ours\n" for name in edited})
     write_files(released, {copy: merged["pipelines/github/preview.yml"]})
     assert "is up to date" in run("update", "--project", str(released))[1]

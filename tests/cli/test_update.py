@@ -15,6 +15,7 @@ import pytest
 from talos_stacks.engine.project_update import release_files
 from talos_stacks.engine.project_update.plan import plan_update
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.built_in import short_fingerprints
 from talos_stacks.machineconfig.final_config import build_final_config
 from talos_stacks.project.environment import reads_running_installation
 from talos_stacks.project.lock import ProjectLock, digest
@@ -23,7 +24,15 @@ from talos_stacks.project.requirements import LOCAL_NOTE, merge_requirements, re
 from talos_stacks.topology import stackfile
 from tests.cli.support import Run
 from tests.docs.outputs import assert_documented
-from tests.projects import copied_checkout, files_added_by_git, old_project, read_files, released_files, write_files
+from tests.projects import (
+    copied_checkout,
+    files_added_by_git,
+    files_with_all_extras,
+    old_project,
+    read_files,
+    released_files,
+    write_files,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -70,15 +79,18 @@ def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run
     before = configs(project)
     code, out, _ = update("--yes")
     assert code == 0 and "the patch files change no machine config" in out
-    note, gitlab = sorted(out.partition("left to you:\n")[2].partition("\nupdated to")[0].splitlines())
+    gitlab, note = sorted(out.partition("left to you:\n")[2].partition("\nupdated to")[0].splitlines())
     assert gitlab.startswith("  if you use GitLab, renew your copy")
     assert note.startswith("  take the upgrade steps") and "`talos-stacks preview` shows every change" in out
     assert configs(project) == before
-    run("new", str(tmp_path / "new"), "--empty")
+    release_files.write_project(tmp_path / "new", ["github", "gitlab", "operator", "renovate"])
     updated = read_files(project)
     del updated[GUARD], updated["Pulumi.homelab.yaml"]
     new = read_files(tmp_path / "new")
-    assert updated.items() <= new.items() and new.keys() - updated.keys() <= {"docs/stack.schema.json"}
+    locks = [json.loads(files.pop("talos-stacks.json")) for files in (updated, new)]
+    del updated["patches/README.md"], locks[0]["files"]["patches/README.md"]
+    assert updated == {name: text for name, text in new.items() if not name.startswith(".github/")}
+    assert locks[0] == locks[1]
     assert reads_running_installation(project / ".venv")
     assert update() == (0, f"{project} is up to date with talos-stacks {VERSION}\n", "")
 
@@ -90,7 +102,7 @@ def test_update_from_another_version_names_the_changelog(update: Update, run: Ru
     code, out, _ = update("--yes")
     assert code == 0 and json.loads(lock.read_text())["version"] == VERSION
     changelog = Path(out.partition(f"upgrade steps from 0.0.9 to {VERSION}: ")[2].splitlines()[0])
-    assert not changelog.is_absolute() and (tmp_path / "project" / changelog).read_text().startswith("# Changelog")
+    assert run("manual", str(changelog))[1].startswith("# Changelog")
     assert_documented("project-update", out)
 
 
@@ -169,7 +181,7 @@ def test_changed_and_deleted_files_are_left_alone(project: Path, update: Update)
     after = read_files(project)
     assert all(after[name] == before[name] for name in ("Makefile", "stacks.mk")) and "renovate.json" not in after
     assert "Makefile has your changes and is kept; merge the new version from out/talos-stacks-update/Makefile" in out
-    assert after["out/talos-stacks-update/Makefile"] == release_files.project_files()["Makefile"]
+    assert after["out/talos-stacks-update/Makefile"] == files_with_all_extras()["Makefile"]
     assert b"s3://ours" in after["Pulumi.yaml"] and b"'>=3.274.1'" in after["Pulumi.yaml"]
     assert plan_update(project).is_empty and "\n  Makefile: runs pip with all variables" in update()[1]
 
@@ -211,9 +223,10 @@ def test_lock_file_identifies_the_files_of_another_release(update, run, tmp_path
     append(project / "requirements.txt", "dropped==1.0\n")
     lock = json.loads((project / "talos-stacks.json").read_text())
     lock["files"] |= {name: digest(content) for name, content in earlier.items()}
-    lock["pins"].append("dropped==1.0")
-    lock["builtInPatches"]["controlplane/50-etcd.yaml.j2"] = "0"
-    lock["builtInPatches"]["all/26-time.yaml.j2"] = "0"
+    lock["pins"] = ["dropped==1.0"]
+    for source in ("controlplane/50-etcd.yaml.j2", "all/26-time.yaml.j2"):
+        word = short_fingerprints()[source]
+        lock["patchFingerprints"] = lock["patchFingerprints"].replace(word, f"{word[:4]}0000")
     lock["version"] = "0.0.9"
     (project / "talos-stacks.json").write_text(json.dumps(lock))
     write_files(project, {".lab/lab/run.json": json.dumps({"pid": os.getpid()}).encode()})
@@ -223,7 +236,7 @@ def test_lock_file_identifies_the_files_of_another_release(update, run, tmp_path
     assert (
         code == 0
         and "the patch files change no machine config" not in out
-        and f"read what changed from 0.0.9 to {VERSION}" in out
+        and f"upgrade steps from 0.0.9 to {VERSION}" in out
     )
     assert "the built-in patches/controlplane/50-etcd.yaml.j2 has changed; it applies to lab-controlplane-01" in out
     files = read_files(project)

@@ -4,10 +4,11 @@ import re
 
 import pytest
 
-from talos_stacks.engine.project_update.release_files import project_files, release_lock
+from talos_stacks.engine.project_update.release_files import release_lock
 from talos_stacks.project import DATA
 from talos_stacks.project.managed_files import plan_managed_files
 from talos_stacks.project.missing_fixes import find_missing_fixes
+from tests.projects import files_with_all_extras
 
 pytestmark = pytest.mark.slow
 
@@ -22,12 +23,12 @@ def with_runner(content, runner):
 
 def update(project, source, target, edit, earlier=(b"exec pipelines", b"pipelines")):
     """Return the new file of the release, and the changes of a project with an edited version of the earlier one."""
-    new = project_files()[source]
+    new = files_with_all_extras()[source]
     old = with_runner(new.replace(*earlier), b" ubuntu-24.04")
     for name, content in {source: old, target: edit(old)}.items():
         (project / name).parent.mkdir(parents=True, exist_ok=True)
         (project / name).write_bytes(content)
-    return new, plan_managed_files(project, {source: new}, release_lock(project_files() | {source: old}))
+    return new, plan_managed_files(project, {source: new}, release_lock(files_with_all_extras() | {source: old}))
 
 
 @pytest.mark.parametrize(

@@ -32,7 +32,6 @@ ALLOWED = {
     "docs/how-to/patches.md": {".venv/bin/python"},
     "docs/how-to/bare-metal.md": {"pulumi preview", "pulumi up"},
     "docs/how-to/failed-update.md": {"pulumi cancel"},
-    "talos_stacks/project/template/README.md": {"make setup"},
     "tools/bench/README.md": {"make bench", "pulumi preview", "pulumi up"},
 }
 """The quick start for a checkout, a verified installation, another Pulumi program, warnings, and the benchmarks."""

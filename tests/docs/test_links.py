@@ -1,6 +1,7 @@
 """Every link between pages, and every citation of a page in code and messages, leads to a file and a heading."""
 
 import re
+import shutil
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 
 from talos_stacks.cli.commands.draw import DOCUMENT
 from talos_stacks.cli.main import main
+from talos_stacks.project.manual import read_manual
 from tests.checkout import ROOT
 from tests.docs.pages import PAGES, anchors, links, repository_files
 
@@ -33,7 +35,15 @@ RENDERED = ("patches/manifests/argocd/redis.yaml.j2", "docs/manifests.md")
 @pytest.fixture(scope="module")
 def project(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("new") / "project"
-    assert main(["new", str(folder), "--empty"]) == 0
+    assert main(["new", str(folder), "--empty", "--ci", "github"]) == 0
+    return folder
+
+
+@pytest.fixture(scope="module")
+def shipped(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """A folder with the part of the manual that the wheel has."""
+    folder = tmp_path_factory.mktemp("wheel")
+    shutil.copytree(ROOT / "docs", folder / "docs", ignore=shutil.ignore_patterns("maintainers", "examples"))
     return folder
 
 
@@ -68,25 +78,26 @@ def test_links_in_the_repository_resolve():
     assert broken_links(ROOT, (ROOT / page for page in PAGES if not page.startswith(TEMPLATES))) == []
 
 
-def test_links_in_a_new_project_resolve(project: Path):
-    pages = [project / "README.md", *project.glob("p*/README.md"), *project.glob("docs/**/*.md")]
-    assert project / "docs/tutorial/first-cluster.md" in pages
-    assert broken_links(project, pages) == []
+def test_links_in_the_shipped_manual_resolve(shipped: Path):
+    pages = list(shipped.glob("docs/**/*.md"))
+    assert shipped / "docs/tutorial/first-cluster.md" in pages
+    assert broken_links(shipped, pages) == []
 
 
-def test_committed_pages_of_a_project_do_not_link_to_the_manual_that_git_ignores(project: Path):
-    pages = [project / "README.md", *project.glob("p*/README.md")]
-    assert len(pages) == 3 and [target for page in pages for target in links(page) if "docs/" in target] == []
+def test_pages_of_a_project_do_not_link_to_the_manual_that_it_lacks(project: Path):
+    pages = list(project.glob("**/README.md"))
+    assert len(pages) == 2 and broken_links(project, pages) == []
 
 
 def test_citations_in_the_repository_resolve():
     assert broken_citations(citations(ROOT, repository_files()), ROOT) == [RENDERED]
 
 
-def test_messages_cite_only_pages_that_a_project_has(project: Path):
+def test_messages_cite_only_pages_that_the_manual_command_prints(shipped: Path):
     cited = list(citations(ROOT, (name for name in repository_files() if name.startswith(SHIPPED))))
     assert ("components/changes/nodes.py", "docs/how-to/nodes.md#retire-a-node") in cited
-    assert broken_citations(cited, project) == [RENDERED]
+    assert broken_citations(cited, shipped) == [RENDERED]
+    assert all(read_manual(citation) for citation in {citation for _, citation in cited} - {RENDERED[1]})
 
 
 def test_no_citation_is_built_from_a_constant_and_an_anchor():

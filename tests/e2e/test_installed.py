@@ -63,6 +63,12 @@ def test_wheel_has_built_in_patches_and_no_example_patches(wheel: Path) -> None:
     assert {path.relative_to(folder).as_posix() for path in folder.rglob("*.yaml*")} == built_in_patches().keys()
 
 
+def test_wheel_has_the_manual_without_the_pages_for_maintainers(wheel: Path, tmp_path: Path) -> None:
+    assert not (wheel / "talos_stacks/data/docs/maintainers").exists()
+    section = run(wheel, "talos-stacks", "manual", "docs/how-to/nodes.md#retire-a-node", cwd=tmp_path)
+    assert section.startswith("## Retire a node")
+
+
 @pytest.mark.parametrize("source", ["wheel", pytest.param("git_url", marks=pytest.mark.exhaustive)])
 def test_new_project_is_rehearsed_without_patches_folder(
     source: str, request: pytest.FixtureRequest, tmp_path: Path
@@ -89,7 +95,7 @@ def test_project_from_a_git_url_pins_its_commit(git_url: Path, tmp_path: Path) -
 
 
 def test_fresh_clone_installs_the_release_that_created_it(wheel: Path, tmp_path: Path) -> None:
-    run(wheel, "talos-stacks", "new", "template", "--empty", cwd=tmp_path)
+    run(wheel, "talos-stacks", "new", "template", "--empty", "--ci=gitlab", cwd=tmp_path)
     project = tmp_path / "template"
     # tests/tools/release installs the dependencies too.
     (requirement,) = re.findall(r"^talos-stacks\b.*$", (project / "requirements.txt").read_text(), re.M)

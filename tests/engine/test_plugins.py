@@ -210,7 +210,7 @@ def test_mirror_needs_the_record_that_the_advised_command_writes(fake, mirror, r
 def test_real_language_host_never_gets_to_create_the_projects_environment(fake, tmp_path):
     write_script(fake.with_name("pulumi-language-python"), ["true"])
     write_project(project := tmp_path / "project")
-    with pytest.raises(PulumiError, match=r"has no \.venv.*run `make setup`"):
+    with pytest.raises(PulumiError, match=r"has no \.venv.*run `talos-stacks setup`"):
         run_pulumi(fake, "preview", "--cwd", "project")
     assert run_pulumi(fake, "stack", "ls", folder=project).returncode == 0
     (project / ".venv").symlink_to(sys.prefix)

@@ -9,7 +9,7 @@ from talos_stacks.cli.options import Options
 from talos_stacks.engine import command as wrapper
 from talos_stacks.project import find_project
 from talos_stacks.project.environment import restore_environment
-from talos_stacks.project.manual import restore_manual
+from talos_stacks.project.ignored_files import restore_ignored_files
 
 _ABOUT = """Run Pulumi with your own backend and credentials, even if it is not on PATH. Use this for what
 talos-stacks has no command for, such as logging in to a backend or setting a secret. For Pulumi's own help, run
@@ -31,5 +31,5 @@ exit codes:
 def run(_: Options, words: Sequence[str]) -> int:
     """Replace this process with Pulumi, or return an exit code."""
     restore_environment(find_project())
-    restore_manual(find_project())
+    restore_ignored_files(find_project())
     return wrapper.main(list(words))

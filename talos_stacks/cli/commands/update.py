@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import click
 
 from talos_stacks.cli.decorators import command, yes_option
+from talos_stacks.cli.extras import extras_options, next_step_for, selected_extras
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.reports import diff_lines, section
@@ -20,8 +21,8 @@ from talos_stacks.project.managed_files import MERGE_FOLDER, FileChange
 _ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and
 asks first. It keeps the files that you changed, and touches neither stack files nor clusters.
 
-It updates the pins in requirements.txt, the Makefile, the provider launcher, __main__.py, Pulumi.yaml, pipelines/,
-renovate.json, docs/ and .venv. Unmodified copies of built-in patches are deleted, because the package
+It updates requirements.txt, the provider launcher, __main__.py, Pulumi.yaml and .venv, and the Makefile, pipelines/
+and renovate.json if the project has them. Unmodified copies of built-in patches are deleted, because the package
 has them.
 
 Before it asks, the command also prints the effect on each node's machine config. The new versions of the files that
@@ -31,6 +32,7 @@ _EPILOG = """examples:
   pipx install --force URL_OF_THE_NEW_WHEEL && talos-stacks update
   talos-stacks update --dry-run
   talos-stacks update --yes
+  talos-stacks update --ci github --renovate
 
 exit codes:
   0  the project is up to date, or can be updated (--dry-run)
@@ -41,13 +43,14 @@ _CONFLICT = 2
 
 @command("update", help=_ABOUT, epilog=_EPILOG)
 @click.option("--dry-run", is_flag=True, help="print the changes and write nothing")
+@extras_options
 @yes_option
-def run(options: Options, dry_run: bool) -> int:
+def run(options: Options, dry_run: bool, ci: str | None, renovate: bool) -> int:
     """Plan, report, confirm and apply the update."""
     folder = resolve_project(options)
     for finding in unguarded_workflows(folder):
         warn(str(finding))
-    plan = plan_update(folder)
+    plan = plan_update(folder, selected_extras(ci, renovate))
     if plan.is_empty and not (plan.conflicts or plan.missing_fixes or plan.removed_commands):
         print_result(f"{folder} is up to date with talos-stacks {plan.version}")
         return 0
@@ -58,6 +61,8 @@ def run(options: Options, dry_run: bool) -> int:
         print_result(
             f"updated to talos-stacks {plan.version}; review and commit the changes, then run `talos-stacks preview`"
         )
+        if ci:
+            print_result(next_step_for(ci))
     return _CONFLICT if plan.conflicts else 0
 
 

@@ -1,14 +1,15 @@
 """Plan and apply an update: which files change, in which order, and what that does to the machine configs."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.labs import is_lab_running
 from talos_stacks.engine.project_update.impact import UpdateImpact, assess
-from talos_stacks.engine.project_update.release_files import project_files, release_lock
+from talos_stacks.engine.project_update.release_files import extra_files, files_of, project_files, release_lock
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.built_in import (
     DISABLED,
@@ -27,8 +28,8 @@ from talos_stacks.project import LOCK_FILE, StackRef, stack_names
 from talos_stacks.project.environment import read_installation
 from talos_stacks.project.environment_update import (
     EnvironmentAction,
+    built_environment,
     plan_environment,
-    prepared_environment,
     switch_environment,
 )
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
@@ -43,7 +44,7 @@ from talos_stacks.project.managed_files import (
     staged,
 )
 from talos_stacks.project.missing_fixes import find_missing_fixes, find_removed_commands
-from talos_stacks.project.requirements import REQUIREMENTS_FILES
+from talos_stacks.project.requirements import REQUIREMENTS_FILES, read_requirements
 
 _DISABLED_TEXT = b"This project had deleted or renamed its copy of the built-in patch. Delete this file to use it.\n"
 _GUARD_TEXT = b"""This project uses the built-in patches of the talos-stacks package.
@@ -77,12 +78,15 @@ class UpdatePlan:
         return not self.files and self.environment is EnvironmentAction.KEEP
 
 
-def plan_update(project: Path) -> UpdatePlan:
-    """Plan the update of a project to the installed release. Writes nothing."""
+def plan_update(project: Path, extras: Collection[str] = ()) -> UpdatePlan:
+    """Plan the update of a project to the installed release, and the addition of some extras. Writes nothing."""
     _reject_checkout(project)
-    release, old_lock, root = project_files(), read_lock(project), project / "patches"
+    old_lock, root = read_lock(project), project / "patches"
+    requested = files_of(extras)
+    release = project_files({*extra_files(project, old_lock), *requested})
     lock = release_lock(release)
-    managed, patches = plan_managed_files(project, release, old_lock), _plan_patch_copies(project, old_lock)
+    managed = plan_managed_files(project, release, old_lock, requested)
+    patches = _plan_patch_copies(project, old_lock)
     before = Sources(root)
     changed_built_ins = changed_since(old_lock) if before.inherits else []
     converting = replace(lock, obsolete_patches=[_source(change) for change in patches.files if change.new is None])
@@ -96,7 +100,9 @@ def plan_update(project: Path) -> UpdatePlan:
         patches, impact = Changes(), assess(project, before, Sources(root, lock=lock), changed_built_ins)
     notes = [*_version_notes(project, old_lock, lock), *managed.notes, *patches.notes]
     files = _in_safe_order(project, [*managed.files, *patches.files], converting, lock)
-    requirements_change = any(file.name in REQUIREMENTS_FILES for file in files)
+    # A project without pins gets those of the release, so they can change although no requirements file does.
+    is_other_release = old_lock is not None and old_lock.version != lock.version
+    requirements_change = is_other_release or any(file.name in REQUIREMENTS_FILES for file in files)
     environment = plan_environment(project, built_in_patches(), requirements_change=requirements_change)
     return UpdatePlan(
         version=lock.version,
@@ -122,13 +128,14 @@ def _reject_checkout(project: Path) -> None:
 def apply_update(project: Path, plan: UpdatePlan, report: Callable[[str], None]) -> None:
     """Prepare everything that can fail, then switch .venv, then the files: an older release cannot read the result."""
     with staged(project, plan.files) as pairs:
-        pins, hashes = project / REQUIREMENTS, project / HASHES
-        updated = {target: temporary for temporary, target in pairs}
-        new_pins = updated.get(pins) or pins
-        new_hashes = updated.get(hashes, hashes if hashes.exists() else None)
-        if plan.environment is EnvironmentAction.REBUILD:
-            report("building the new .venv")
-        with prepared_environment(project, plan.environment, new_pins, new_hashes) as environment:
+        with ExitStack() as build:
+            environment = None
+            if plan.environment is EnvironmentAction.REBUILD:
+                report("building the new .venv")
+                updated = {target: temporary for temporary, target in pairs}
+                paths = (updated.get(project / name, project / name) for name in (REQUIREMENTS, HASHES))
+                requirements, hashes = (read_requirements(path) if path else "" for path in paths)
+                environment = build.enter_context(built_environment(project, requirements, hashes))
             check_unchanged(project, plan.files)
             if environment is not None:
                 switch_environment(project, environment)

@@ -1,60 +1,76 @@
-"""The files that a release writes into a project."""
+"""The files that a release writes into a project: those that every project has, and the extras that come on request."""
 
 import importlib.metadata
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from talos_stacks.core.console.terminal import warn
-from talos_stacks.machineconfig.built_in import built_in_digests, fingerprints
-from talos_stacks.project import DATA, LOCK_FILE, PROJECT, SCHEMA_FILE, TEMPLATE, install_packages, requirements
+from talos_stacks.machineconfig.built_in import short_fingerprints
+from talos_stacks.project import DATA, LOCK_FILE, PROJECT, TEMPLATE, install_packages, requirements
 from talos_stacks.project.install_packages import REQUIREMENTS
-from talos_stacks.project.lock import ProjectLock, digest
-from talos_stacks.project.managed_files import EXECUTABLES, INSTALLER, LAUNCHER
-from talos_stacks.project.manual import restore_manual, shipped_pages
-from talos_stacks.project.requirements import REQUIREMENTS_FILES
-from talos_stacks.topology.schema import schema_text
+from talos_stacks.project.lock import ProjectLock, digest, file_history
+from talos_stacks.project.managed_files import INSTALLER, LAUNCHER, commit, plan_managed_files, staged
+
+_BASE = (".gitignore", "Pulumi.yaml", "README.md", "__main__.py", LAUNCHER)
+_SETUP = ("Makefile", INSTALLER)
+"""These install the packages on a machine without talos-stacks. A project that has them also has the pins."""
+_WORKFLOWS = tuple(f"pipelines/github/{name}.yml" for name in ("apply", "drift", "preview", "snapshot", "validate"))
+_EXTRAS: Mapping[str, tuple[Sequence[str], Sequence[str]]] = {
+    "github": (_WORKFLOWS, ("pipelines/run", "pipelines/README.md", *_SETUP)),
+    "gitlab": (("pipelines/gitlab.yml",), ("pipelines/run", *_SETUP)),
+    "operator": (("pipelines/operator.yaml",), _SETUP),
+    "renovate": (("renovate.json",), ()),
+    "script": (("pipelines/run",), _SETUP),
+    "setup": (_SETUP, ()),
+}
+"""For each extra, its own files and the others that it needs. A project has an extra if it has one of its own files."""
+_READMES = ("patches/README.md", "pipelines/README.md")
+"""Earlier releases gave these to every project."""
 
 
-def project_files() -> dict[str, bytes]:
-    """Return the content of each file by its path in the project, except for the lock file."""
-    templates = sorted(path for path in TEMPLATE.iterdir() if path.is_file())
-    copied = ("renovate.json", LAUNCHER, "patches/README.md", *_shipped("pipelines"))
-    return {
-        **{path.name.replace("gitignore", ".gitignore"): path.read_bytes() for path in templates},
-        **{name: text.encode() for name, text in requirements.requirement_files(requirements.release_lines()).items()},
-        INSTALLER: Path(install_packages.__file__).read_bytes(),
-        SCHEMA_FILE: schema_text().encode(),
-        **{name: (DATA / name).read_bytes() for name in copied},
-        **shipped_pages(),
-    }
+def files_of(extras: Collection[str]) -> list[str]:
+    """Return the paths of the files that some extras consist of."""
+    return [name for extra in extras for names in _EXTRAS[extra] for name in names]
 
 
-def _shipped(folder: str) -> Iterator[str]:
-    return (path.relative_to(DATA).as_posix() for path in sorted((DATA / folder).rglob("*")) if path.is_file())
+def extra_files(project: Path, lock: ProjectLock | None) -> Iterator[str]:
+    """Yield the paths of the extras that a release has written into a project, and that the user has not deleted."""
+    written = lock.files if lock and lock.files else file_history().files
+    present = {name for name in written if (project / name).exists()}
+    yield from files_of([extra for extra, (own, _) in _EXTRAS.items() if present.intersection(own)])
+    yield from present.intersection(_READMES)
+
+
+def project_files(extras: Collection[str] = ()) -> dict[str, bytes]:
+    """Return the content of each file by its path, without the lock and the requirements. ``extras`` has paths."""
+    return {name: _source(name).read_bytes() for name in (*_BASE, *sorted(extras))}
+
+
+def _source(name: str) -> Path:
+    if name == INSTALLER:
+        return Path(install_packages.__file__)
+    template = TEMPLATE / name.removeprefix(".")
+    return template if template.is_file() else DATA / name
 
 
 def release_lock(files: Mapping[str, bytes]) -> ProjectLock:
     """Return the lock of a project that has the installed release's ``files``."""
-    digests = {name: digest(content) for name, content in files.items() if name not in REQUIREMENTS_FILES}
     return ProjectLock(
         version=importlib.metadata.distribution(PROJECT).version,
-        built_in_patches=dict(fingerprints()),
-        files=dict(sorted({**digests, **built_in_digests()}.items())),
-        pins=requirements.release_pins(),
+        patch_fingerprints=" ".join(short_fingerprints().values()),
+        files={name: digest(content) for name, content in sorted(files.items())},
+        pins=requirements.release_pins() if INSTALLER in files else [],
     )
 
 
-def write_project(folder: Path) -> None:
-    """Write the files of a project into a new or empty folder."""
-    files = project_files()
-    for name, content in {LOCK_FILE: release_lock(files).text().encode(), **files}.items():
-        path = folder / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
-        if name in EXECUTABLES:
-            path.chmod(0o755)
-    restore_manual(folder)
+def write_project(folder: Path, extras: Collection[str] = ()) -> None:
+    """Write the files of a project into a folder that has at most its stack files."""
+    requested = files_of(extras)
+    files = project_files(requested)
+    with staged(folder, plan_managed_files(folder, files, None, requested).files) as pairs:
+        commit(folder, pairs)
+    (folder / LOCK_FILE).write_text(release_lock(files).text(), encoding="utf-8")
     for layer in ("all", "controlplane", "worker"):  # scripts write their patches there without creating the folder
-        (folder / "patches" / layer).mkdir(exist_ok=True)
-    for finding in requirements.unverified_entries(files[REQUIREMENTS].decode()):
+        (folder / "patches" / layer).mkdir(parents=True, exist_ok=True)
+    for finding in requirements.unverified_entries(requirements.read_requirements(folder / REQUIREMENTS)):
         warn(str(finding))

@@ -238,7 +238,8 @@ def _require_environment(pulumi: Path, project: Path) -> None:
     if not (project / LOCK_FILE).exists() or any(project.glob(".venv/*")) or not find_language_host(pulumi):
         return
     if b"virtualenv: .venv" in (project / "Pulumi.yaml").read_bytes():
-        raise ToolError(f"{project} has no .venv, and Pulumi would fill one with unverified packages; run `make setup`")
+        problem = f"{project} has no .venv, and Pulumi would fill one with unverified packages"
+        raise ToolError(f"{problem}; run `talos-stacks setup`")
 
 
 PLUGIN_PACKAGES = {plugin.name: plugin.distribution for plugin in PLUGINS}

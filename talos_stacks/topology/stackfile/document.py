@@ -25,6 +25,8 @@ from talos_stacks.topology.stackfile.syntax import (
 )
 
 _NOT_ASCII = re.compile(r"[^ -~]")
+_HEADER = re.compile(rb"(#.*\n)+")
+_SECRET_COMMENT = re.compile(rb"^ *#.*\b(secure|encryptionsalt|encryptedkey): .*\n?", re.MULTILINE)
 
 Values = Mapping[str, Any]
 
@@ -110,6 +112,30 @@ def edit_cluster(file: str, content: bytes, cluster: Values, read: FileReader) -
     current = merge_cluster(Layer(file, own), read).values
     inherited = merge_cluster(Layer(file, {EXTENDS: own.get(EXTENDS, [])}), read).values
     wanted = {**document.values, "config": {**config, key: _own_values(own, inherited, current, cluster)}}
+    return _edit(document, content, wanted)
+
+
+def without_secrets(file: str, content: bytes) -> tuple[bytes, list[str]]:
+    """Return a stack file's content for another stack, and the config keys that it lacks. Raises StackFileError.
+
+    Pulumi's settings for encryption go, and so do the project's other keys, because a secret may be in plaintext.
+    """
+    document = StackDocument.parse(file, content)
+    config = document.values["config"]
+    kept = {
+        key: value
+        for key, value in config.items()
+        if key == document.cluster_path[1] or (":" in short_key(key) and '"secure":' not in json.dumps(value))
+    }
+    edited = _edit(document, content, {"config": kept})
+    header = _HEADER.match(content)
+    if header and not edited.startswith(header[0]):  # It was removed together with the first key.
+        edited = header[0] + edited
+    return _SECRET_COMMENT.sub(b"", edited), [short_key(key) for key in config if key not in kept]
+
+
+def _edit(document: StackDocument, content: bytes, wanted: dict[str, Any]) -> bytes:
+    file = document.file
     for text in propose_texts(decode_text(file, content), dict(document.values), wanted):
         with suppress(StackFileError):
             result = StackDocument.parse(file, text.encode())

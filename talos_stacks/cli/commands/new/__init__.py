@@ -1,7 +1,7 @@
 """`talos-stacks new`: create a project with a first stack, or add a stack to a project."""
 
 import sys
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -23,8 +23,10 @@ from talos_stacks.cli.commands.new.questions import (
     unaffected_keys,
     value_error,
 )
+from talos_stacks.cli.commands.new.second_stack import copy_patches, copy_stack
 from talos_stacks.cli.decorators import PATH, command
-from talos_stacks.cli.options import Options
+from talos_stacks.cli.extras import extras_options, next_step_for, selected_extras
+from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.console.wrapping import wrap
 from talos_stacks.core.errors import CliError
@@ -36,7 +38,7 @@ from talos_stacks.migration import yaml_writer
 from talos_stacks.migration.yaml_writer import Commented
 from talos_stacks.project import StackRef, is_project
 from talos_stacks.project.environment import link_environment
-from talos_stacks.project.write_files import write_inventory
+from talos_stacks.project.write_files import write_all, write_inventory
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
 
@@ -44,13 +46,17 @@ _ABOUT = """Create a project folder with everything that Pulumi needs to run a c
 an existing project, add another stack file. The command asks for the values that --set does not give.
 
 It validates the stack before it writes anything. On bare metal, it offers to read the disks and interfaces from the
-booted machines."""
+booted machines.
+
+With --from, the command copies a stack of the project without its secrets, and asks only for the values that must
+differ. DIR is then optional, and can be the name of the new stack instead. --set takes any key of the stack file."""
 _EPILOG = """examples:
   talos-stacks new homelab
-  talos-stacks new homelab --platform proxmox
+  talos-stacks new homelab --platform proxmox --ci github
   talos-stacks new . --platform bare-metal --set name=prod --set controlplanes=10.0.0.11,10.0.0.12,10.0.0.13
   talos-stacks new cloud --platform openstack --set runsFrom=outside
   talos-stacks new office --discover 192.168.1.0/24
+  talos-stacks new staging --from prod
   talos-stacks new template --empty
 
 exit codes:
@@ -63,16 +69,20 @@ exit codes:
 class NewOptions(Options):
     """The options of `new`."""
 
-    folder: Path
+    folder: Path | None
+    source: str | None
     answers: Sequence[str]
     platform: str | None
     discover: str | None
     empty: bool
     force: bool
+    ci: str | None
+    renovate: bool
 
 
 @command("new", help=_ABOUT, epilog=_EPILOG, options=NewOptions)
-@click.argument("folder", type=PATH, metavar="DIR", help="the project folder")
+@click.argument("folder", type=PATH, required=False, metavar="DIR", help="the project folder")
+@click.option("--from", "source", metavar="STACK", help="copy this stack of the project, for a second environment")
 @click.option(
     "--set",
     "answers",
@@ -87,43 +97,80 @@ class NewOptions(Options):
     help="take the nodes from the bare-metal machines at these addresses or subnets, separated by commas",
 )
 @click.option("--empty", is_flag=True, help="create a project without a stack, to use as a template")
+@extras_options
 @click.option("--force", is_flag=True, help="overwrite an existing stack file that differs")
 def run(options: NewOptions) -> int:
     """Collect and validate the answers, write the files, and print the next steps."""
-    folder: Path = options.folder
+    if options.source:
+        return _copy(options, options.source)
+    if options.folder is None:
+        raise CliError("name the project folder, as in `talos-stacks new homelab`, or . to add a stack to this one")
+    return _create(options, options.folder)
+
+
+def _copy(options: NewOptions, source: str) -> int:
+    for name in ("platform", "discover", "empty", "force", "ci", "renovate"):
+        if getattr(options, name):
+            raise CliError(f"--{name} does not apply to a copy; remove it or --from")
+    assignments = list(options.answers)
+    if options.folder and is_project(options.folder):
+        folder = options.folder
+    else:
+        folder = resolve_project(options)
+        assignments += [f"name={options.folder}"] if options.folder else []
+    stack = copy_stack(folder, source, _parse_assignments(assignments))
+    copy_patches(folder / "patches", stack.patches)
+    for old, new in stack.patches.items():
+        print_progress(f"copied patches/{old}/ to patches/{new}/; change any value there that belongs to {source}")
+    write_all({f"Pulumi.{stack.name}.yaml": stack.text}, folder, force=False)
+    if stack.secrets:
+        print_progress(f"not copied from {source}: {', '.join(stack.secrets)}")
+    for warning in stack.plan.warnings:
+        warn(warning)
+    print_result("\n".join(_next_steps(folder, stack.name, stack.plan.topology, stack.plan.secrets)))
+    return 0
+
+
+def _create(options: NewOptions, folder: Path) -> int:
     exists = is_project(folder)
     if not exists and (folder.exists() or folder.is_symlink()) and (not folder.is_dir() or any(folder.iterdir())):
         raise CliError(f"{folder} is neither empty nor a project; choose a new folder")
+    extras = selected_extras(options.ci, options.renovate)
+    if exists and extras:
+        raise CliError(f"{folder} is already a project; pass --ci and --renovate to `talos-stacks update` instead")
     if options.empty:
         if options.discover:
             raise CliError("--empty creates no stack for the machines of --discover; remove one of them")
         if exists:
             raise CliError(f"{folder} is already a project; nothing was written. To update it, run talos-stacks update")
-        write_project(folder)
+        write_project(folder, extras)
         print_result(
             f"created a project without a stack in {folder};"
             f" to copy it: talos-stacks pulumi new {folder.resolve()} --generate-only"
         )
         return 0
     discovery = Discovery(folder / "patches")
-    answers, result, plan = _collect_answers(options, folder / "patches", discovery)
+    answers, result, plan = _collect_answers(options, folder, discovery)
     name = answers["name"]
-    if not exists:
-        write_project(folder)
     write_stack_files(name, {f"Pulumi.{name}.yaml": _stack_file(result.cluster)}, folder, force=options.force)
+    if not exists:
+        write_project(folder, extras)
     if records := records_by_node(result.cluster, discovery.machines.values()):
         write_inventory(StackRef(name, folder / f"Pulumi.{name}.yaml"), records)
     link_environment(folder)
     for warning in (*plan.warnings, *result.warnings, *result.problems):
         warn(warning)
     print_result("\n".join(_next_steps(folder, name, plan.topology)))
+    if options.ci:
+        print_result(next_step_for(options.ci))
     return 2 if result.problems else 0
 
 
-def _collect_answers(options: NewOptions, patches: Path, discovery: Discovery) -> tuple[Answers, Completion, Plan]:
+def _collect_answers(options: NewOptions, folder: Path, discovery: Discovery) -> tuple[Answers, Completion, Plan]:
     """Prompt until the stack is valid. Without a terminal, raise CliError instead."""
+    patches = folder / "patches"
     given = _command_line_answers(options)
-    answers = {"name": options.folder.resolve().name, **given}
+    answers = {"name": folder.resolve().name, **given}
     by_hand = [key for key in DISCOVERED_KEYS if key in answers]
     if options.discover:
         if by_hand:
@@ -162,25 +209,32 @@ def _command_line_answers(options: NewOptions) -> dict[str, str]:
     """Return the values of --set and --platform. Raises CliError for an unknown key or conflicting values."""
     keys = all_keys()
     kinds = filter(None, (options.platform, options.discover and "bare-metal"))
-    assignments = [*options.answers, *(f"platform.kind={kind}" for kind in kinds)]
-    answers: dict[str, str] = {}
-    for assignment in assignments:
-        key, separator, value = assignment.partition("=")
-        if not separator:
-            raise CliError(f"{assignment}: expected KEY=VALUE; valid keys: {', '.join(sorted(keys))}")
+    answers = _parse_assignments([*options.answers, *(f"platform.kind={kind}" for kind in kinds)], keys)
+    for key in answers:
         if key not in keys:
             raise CliError(
                 f"{key}: unknown key for --set{did_you_mean(key, keys)}; set other keys in the stack file that `new`"
                 f" writes; valid keys: {', '.join(sorted(keys))}"
             )
+    return answers
+
+
+def _parse_assignments(assignments: Sequence[str], keys: Collection[str] = ()) -> dict[str, str]:
+    """Return the value of each KEY=VALUE. An error lists the ``keys``."""
+    answers: dict[str, str] = {}
+    for assignment in assignments:
+        key, separator, value = assignment.partition("=")
+        if not separator:
+            valid = f"; valid keys: {', '.join(sorted(keys))}" if keys else ""
+            raise CliError(f"{assignment}: expected KEY=VALUE{valid}")
         if answers.get(key, value) != value:
             raise CliError(f"{key} is set to both {answers[key]} and {value}; set it once")
         answers[key] = value
     return answers
 
 
-def _next_steps(folder: Path, name: str, topology: Topology) -> Iterator[str]:
-    secrets = PLATFORMS[topology.platform.kind].secrets
+def _next_steps(folder: Path, name: str, topology: Topology, patch_secrets: Collection[str] = ()) -> Iterator[str]:
+    secrets = [*PLATFORMS[topology.platform.kind].secrets, *patch_secrets]
     steps = {
         f"talos-stacks rehearse --stack {name}": "try the cluster on simulated machines",
         "talos-stacks pulumi login": "choose a state backend, such as s3://BUCKET",

@@ -39,12 +39,13 @@ class Question:
     """Return the error in an answer, if it shows without the other answers."""
 
 
-def _split(text: str) -> list[str]:
+def split_words(text: str) -> list[str]:
+    """Split an answer at commas and spaces."""
     return text.replace(",", " ").split()
 
 
 def _validate_addresses(text: str) -> str:
-    for word in _split(text):
+    for word in split_words(text):
         try:
             IPv4Address(word)
         except ValueError:
@@ -61,18 +62,20 @@ def _validate_number(text: str) -> str:
 
 
 def _validate_discovered(found: Sequence[str], text: str) -> str:
-    unknown = [word for word in _split(text) if word not in (*found, "none")]
+    unknown = [word for word in split_words(text) if word not in (*found, "none")]
     return f"{unknown[0]} is not one of the discovered machines" if unknown else ""
 
 
 def _other_machines(answers: Answers) -> str:
-    return " ".join(it for it in _split(answers[FOUND]) if it not in _split(answers["controlplanes"])) or "none"
+    return (
+        " ".join(it for it in split_words(answers[FOUND]) if it not in split_words(answers["controlplanes"])) or "none"
+    )
 
 
 def _default_network(answers: Answers) -> str:
-    first = next(iter(_split(answers["controlplanes"])), "")
+    first = next(iter(split_words(answers["controlplanes"])), "")
     try:
-        found = (text for text in _split(answers.get(FOUND_SUBNETS, "")) if IPv4Address(first) in ip_network(text))
+        found = (text for text in split_words(answers.get(FOUND_SUBNETS, "")) if IPv4Address(first) in ip_network(text))
         return next(found, str(IPv4Network((IPv4Address(first), 24), strict=False)))
     except ValueError:
         return ""
@@ -89,14 +92,14 @@ def _nth_address(number: int) -> Callable[[Answers], str]:
 
 
 def _default_gateway(answers: Answers) -> str:
-    found = _split(answers.get(FOUND_GATEWAYS, ""))
+    found = split_words(answers.get(FOUND_GATEWAYS, ""))
     return found[0] if len(found) == 1 else _nth_address(1)(answers)
 
 
 def _default_port_forwards(answers: Answers) -> str:
     """Open the ports during updates, unless an address lies beyond those that get a gateway port."""
     keys = ("controlplanes", "workers", "apiServer.loadBalancers")
-    words = _split(" ".join(answers.get(key, "") for key in keys))
+    words = split_words(" ".join(answers.get(key, "") for key in keys))
     try:
         first = int(IPv4Network(answers["network.nodes"]).network_address)
         offsets = [int(IPv4Address(word)) - first for word in words if word != "none"]
@@ -128,7 +131,7 @@ def _validate_position(text: str) -> str:
 
 
 def _parse_networks(text: str) -> list[str]:
-    return [word if "/" in word else f"{word}/32" for word in _split(text)]
+    return [word if "/" in word else f"{word}/32" for word in split_words(text)]
 
 
 def _constant(value: str) -> Callable[[Answers], str]:
@@ -210,7 +213,7 @@ _BY_PLATFORM = {
             "network.nameservers",
             "the DNS servers of the nodes (a Neutron router is none)",
             _constant("1.1.1.1 8.8.8.8"),
-            _split,
+            split_words,
             _validate_addresses,
         ),
         Question(
@@ -225,7 +228,9 @@ _BY_PLATFORM = {
         # Scaleway reserves the first two addresses.
         Question("network.gateway", "a free address in the subnet for the public gateway", _nth_address(2)),
         Question(
-            "apiServer.loadBalancers", "a free address in the subnet for the Kubernetes API load balancer", parse=_split
+            "apiServer.loadBalancers",
+            "a free address in the subnet for the Kubernetes API load balancer",
+            parse=split_words,
         ),
         Question("platform.project", "the project ID"),
         Question("platform.zone", "the zone", _constant("fr-par-1")),
@@ -256,7 +261,7 @@ def questions(answers: Answers) -> tuple[Question, ...]:
         return (*usual, _OPERATORS)
     if FOUND not in answers:
         return usual
-    is_found = partial(_validate_discovered, _split(answers[FOUND]))
+    is_found = partial(_validate_discovered, split_words(answers[FOUND]))
     changes: dict[str, dict[str, Any]] = {
         "controlplanes": {"validate": lambda text: _validate_addresses(text) or is_found(text)},
         "workers": {"validate": is_found, "default": _other_machines},
@@ -305,13 +310,13 @@ def prompt(
         default = result.get(question.key) or _default(question, result)
         can_discover = question.key == "controlplanes" and result.get("platform.kind") == "bare-metal"
         if not (discover and can_discover and FOUND not in result):
-            answer = _read_answer(question, default)
+            answer = read_answer(question, default)
             if error := check({**result, question.key: answer}, question.key):
                 print_progress(f"  {error}")
                 done.remove(question.key)
             else:
                 result[question.key] = answer
-        elif "/" not in (answer := _read_answer(_offer_discovery(question), default)):
+        elif "/" not in (answer := read_answer(_offer_discovery(question), default)):
             result[question.key] = answer
         else:
             done.remove(question.key)
@@ -331,7 +336,8 @@ def _offer_discovery(question: Question) -> Question:
     )
 
 
-def _read_answer(question: Question, default: str) -> str:
+def read_answer(question: Question, default: str) -> str:
+    """Prompt until the answer is valid."""
     text = question.text
     while True:
         print_question(f"{text[0].upper()}{text[1:]}{f' [{default}]' if default else ''}:")
@@ -363,23 +369,23 @@ def build_cluster(answers: Answers) -> dict[str, Any]:
     _add_derived_values(cluster)
     cluster["platform"] = cluster.pop("platform")
     # The default would change with the first worker, and with the last.
-    cluster["allowSchedulingOnControlPlanes"] = _split(texts["workers"]) in ([], ["none"])
+    cluster["allowSchedulingOnControlPlanes"] = split_words(texts["workers"]) in ([], ["none"])
     node_values = {key.removeprefix("nodes."): value for key, value in values.items() if key.startswith("nodes.")}
     cluster["nodes"] = [
         {
             "name": f"{texts['name']}-{role}-{number:02}",
             "role": role,
             "address": address,
-            **_vm_id(cluster, address),
+            **default_vm_id(cluster, address),
             **node_values,
         }
         for role, key in (("controlplane", "controlplanes"), ("worker", "workers"))
-        for number, address in enumerate((word for word in _split(texts[key]) if word != "none"), start=1)
+        for number, address in enumerate((word for word in split_words(texts[key]) if word != "none"), start=1)
     ]
     return cluster
 
 
-def _vm_id(cluster: Mapping[str, Any], address: str) -> dict[str, int]:
+def default_vm_id(cluster: Mapping[str, Any], address: str) -> dict[str, int]:
     """Return an explicit VM ID if the default, the address's last octet, is below the Proxmox VE minimum."""
     octet = address.rpartition(".")[2]
     is_too_small = cluster["platform"]["kind"] == "proxmox" and octet.isdigit() and int(octet) < 100

@@ -1,0 +1,239 @@
+"""`talos-stacks new --from`: copy a stack file, and ask for the values that must differ."""
+
+import copy
+import re
+import shutil
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+from urllib.parse import urlsplit
+
+from talos_stacks.cli.commands.new.questions import Question, default_vm_id, read_answer, split_words
+from talos_stacks.core.console.terminal import print_progress, warn
+from talos_stacks.core.errors import CliError
+from talos_stacks.engine.workspace.checks import valid_topologies
+from talos_stacks.findings import Finding, format_path, parse_path
+from talos_stacks.findings import Path as KeyPath
+from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.yaml.load import load as load_yaml
+from talos_stacks.project import LOCK_FILE, cluster_stacks
+from talos_stacks.project.shared_files import read_shared_file
+from talos_stacks.topology import Topology, load, stackfile
+from talos_stacks.topology.claims import SHARED_WITH_STACK, duplicate_claims
+from talos_stacks.topology.copying import (
+    copied_node_name,
+    independent_copy,
+    keys_to_change,
+    set_value,
+    values_in,
+    without_retiring_nodes,
+)
+from talos_stacks.topology.stackfile.document import StackDocument, edit_cluster, without_secrets
+from talos_stacks.topology.types import LABEL
+
+_NAME, _ENDPOINT = ("name",), ("endpoint",)
+_NETWORK = (("network", "nodes"), ("network", "gateway"), ("network", "nameservers"))
+"""These may stay. They are asked for after an error, because the new addresses may be in another subnet."""
+_ROLE_LISTS = ("controlplanes", "workers")
+
+
+@dataclass(frozen=True)
+class SecondStack:
+    """A valid stack that has not been written yet."""
+
+    name: str
+    text: str
+    plan: Plan
+    secrets: Sequence[str]
+    """The config keys of the original that were not copied."""
+    patches: Mapping[str, str]
+    """The directories below patches/ that apply only to the original, each with the name of its copy."""
+
+
+def copy_stack(folder: Path, source: str, given: Mapping[str, str]) -> SecondStack:
+    """Return a copy of a stack with the ``given`` answers, and prompt for the others. Raises CliError."""
+    try:
+        path = stackfile.path_of(source, folder)
+    except stackfile.NoStackError as error:
+        raise CliError(str(error)) from None
+    if source not in cluster_stacks(folder):
+        raise CliError(f"{path.name} has no cluster; --from copies only a cluster, so copy a foundation by hand")
+    content, secrets = without_secrets(path.name, path.read_bytes())
+    read_shared = partial(read_shared_file, folder)
+    document = StackDocument.parse(path.name, content).merged(read_shared)
+    cluster = document.values["config"][document.cluster_path[1]]
+    original = load(cluster, stack=source)
+    name = _new_name(folder, given)
+    base = independent_copy(cluster, original, name or "second")
+    form = _Form(base, keys_to_change(base, original, name or "second"), given)
+    if not sys.stdin.isatty() and (missing := list(form.missing(has_name=bool(name)))):
+        raise CliError("\n".join([f"these values must differ from those of {source}; nothing was written:", *missing]))
+    patches = _patches_to_copy(folder, original, name)
+    form.ask([key for key in form.keys if key not in form.answers])
+    while True:
+        changed = form.cluster()
+        plan, errors = _validate(changed, folder, name, patches)
+        if plan and not errors:
+            break
+        if not sys.stdin.isatty():
+            hint = "to change any key of the copy, add --set KEY=VALUE"
+            raise CliError("\n".join(["the stack is invalid; nothing was written:", *map(str, errors), hint]))
+        print_progress("\n".join(["", "The stack is invalid:", *(f"  {error}" for error in errors), ""]))
+        form.ask([*(key for key in _NETWORK if key in form.values), *form.keys], errors)
+    # The entries of a list keep their text only if it does not lose some of them while the others change.
+    content = edit_cluster(path.name, content, without_retiring_nodes(cluster), read_shared)
+    text = edit_cluster(path.name, content, changed, read_shared).decode()
+    text = re.sub(rf"--stack {re.escape(source)}(?![\w-])", f"--stack {name}", text)  # in the comments
+    return SecondStack(name=name, text=text, plan=plan, secrets=secrets, patches=patches)
+
+
+def _patches_to_copy(folder: Path, original: Topology, name: str) -> dict[str, str]:
+    renamed = {f"node/{node.name}": f"node/{copied_node_name(node.name, original, name)}" for node in original.nodes}
+    directories = {f"stack/{original.stack}": f"stack/{name}", **renamed}
+    root = folder / "patches"
+    return {old: new for old, new in directories.items() if (root / old).is_dir() and not (root / new).exists()}
+
+
+def copy_patches(root: Path, directories: Mapping[str, str]) -> None:
+    """Copy each directory below a patches folder to its new name."""
+    for old, new in directories.items():
+        shutil.copytree(root / old, root / new)
+
+
+def _new_name(folder: Path, given: Mapping[str, str]) -> str:
+    """Return the name of the new stack, or "" if it is missing and there is no terminal."""
+
+    def validate(name: str) -> str:
+        if not re.fullmatch(LABEL, name):
+            return f"{name} is not a valid name; use lowercase letters, digits and hyphens"
+        return f"Pulumi.{name}.yaml exists; choose another name" if name in stackfile.names(folder) else ""
+
+    if "name" in given:
+        if error := validate(given["name"]):
+            raise CliError(error)
+        return given["name"]
+    question = Question("name", "the name of the new cluster and its stack", validate=validate)
+    return read_answer(question, "") if sys.stdin.isatty() else ""
+
+
+class _Form:
+    """The keys of a copy that need an answer, and the answers so far."""
+
+    def __init__(self, base: dict[str, Any], keys: Mapping[KeyPath, str], given: Mapping[str, str]) -> None:
+        self._base = base
+        self.values = dict(values_in(base))
+        self.keys = {key: thing for key, thing in keys.items() if not self._is_derived(key, keys)}
+        self.answers: dict[KeyPath, str] = {}
+        for key, text in given.items():
+            self.answers |= self._addresses_of(key, text) if key in _ROLE_LISTS else {parse_path(key): text}
+        self.answers.pop(_NAME, None)
+
+    def _is_derived(self, key: KeyPath, keys: Mapping[KeyPath, str]) -> bool:
+        """Return whether a value follows an address that is asked for."""
+        if key == _ENDPOINT:
+            return any(self._endpoint_host() in split_words(_text(self.values[other])) for other in keys)
+        return key[-1] == "vmId" and self._has_default_vm_id(self.values[key[:-1]])
+
+    def _endpoint_host(self) -> str:
+        return urlsplit(self._base.get("endpoint", "")).hostname or ""
+
+    def _has_default_vm_id(self, node: Mapping[str, Any]) -> bool:
+        return "address" in node and node.get("vmId") == default_vm_id(self._base, _text(node["address"])).get("vmId")
+
+    def _addresses_of(self, role: str, text: str) -> dict[KeyPath, str]:
+        """Spread the addresses of `controlplanes` or `workers` over the entries of `nodes`."""
+        keys = [
+            ("nodes", index, "address")
+            for index, node in enumerate(self._base["nodes"])
+            if "address" in node and (node.get("role") == "controlplane") == (role == "controlplanes")
+        ]
+        addresses = [word for word in split_words(text) if word != "none"]
+        if len(addresses) != len(keys):
+            raise CliError(
+                f"--set {role}={text}: the original has {len(keys)} such entries in `nodes`; give one address for"
+                " each, and add or remove nodes in the new file afterward"
+            )
+        return dict(zip(keys, addresses, strict=True))
+
+    def missing(self, *, has_name: bool) -> Iterator[str]:
+        """Yield a line for each key without an answer."""
+        if not has_name:
+            yield "--set name=…: the name of the new cluster and its stack"
+        for key in self.keys:
+            if key not in self.answers:
+                yield f"--set {format_path(key)}=…: {self._describe(key)}"
+
+    def _describe(self, key: KeyPath) -> str:
+        if key not in self.keys:
+            return "the value"
+        return f"the {self.keys[key]} in place of {_text(self.values[key])}"
+
+    def ask(self, keys: Sequence[KeyPath], errors: Sequence[Finding] = ()) -> None:
+        """Prompt for some keys, and for the single values that have an error."""
+        invalid = (error.location.path for error in errors)
+        single = [key for key in invalid if not isinstance(self.values.get(key, {}), dict | list)]
+        for key in dict.fromkeys([*keys, *single]):
+            default = self.answers.get(key) or ("" if key in self.keys else _text(self.values[key]))
+            question = Question(format_path(key), f"{self._describe(key)} for {format_path(key)}")
+            self.answers[key] = read_answer(question, default)
+
+    def cluster(self) -> dict[str, Any]:
+        """Return the copy with the answers, and with the values that follow from them."""
+        cluster = copy.deepcopy(self._base)
+        for key, text in self.answers.items():
+            try:
+                set_value(cluster, key, _parse(text, self.values.get(key)))
+            except (LookupError, TypeError, AttributeError):
+                raise CliError(f"--set {format_path(key)}: the stack file has no place for this key") from None
+            addresses = zip(split_words(_text(self.values.get(key, ""))), split_words(text), strict=False)
+            if (host := dict(addresses).get(self._endpoint_host())) and _ENDPOINT not in self.answers:
+                cluster["endpoint"] = self._base["endpoint"].replace(self._endpoint_host(), host, 1)
+        for index, node in enumerate(self._base["nodes"]):
+            address, vm_id = self.answers.get(("nodes", index, "address")), ("nodes", index, "vmId")
+            if address and self._has_default_vm_id(node) and vm_id not in self.answers:
+                set_value(cluster, vm_id, default_vm_id(cluster, address).get("vmId"))
+        return cluster
+
+
+def _text(value: Any) -> str:
+    return " ".join(map(str, value)) if isinstance(value, list) else str(value)
+
+
+def _parse(text: str, old: Any) -> Any:
+    """Return an answer with the type of the value that it replaces. The answer `none` removes the key."""
+    if text == "none" and old is not None:
+        return None
+    if isinstance(old, list):
+        return split_words(text)
+    if not isinstance(old, str):
+        with suppress(ConfigError, IndexError):
+            return load_yaml(text)[0]
+    return text
+
+
+def _validate(
+    cluster: Mapping[str, Any], folder: Path, name: str, patches: Mapping[str, str]
+) -> tuple[Plan | None, Sequence[Finding]]:
+    """Return the plan and the errors of a new stack, including what it shares with the other stacks."""
+    with TemporaryDirectory() as scratch:
+        root = folder / "patches"
+        if patches:  # The project gets the copies only if the stack is valid.
+            root = shutil.copytree(root, Path(scratch, "patches"))
+            copy_patches(root, patches)
+            with suppress(FileNotFoundError):
+                shutil.copy(folder / LOCK_FILE, scratch)
+        try:
+            plan = make_plan(cluster, patches=root, stack=name)
+        except PlanError as error:
+            return None, error.findings
+    shared = [item for other in valid_topologies(folder).values() for item in duplicate_claims(plan.topology, other)]
+    errors = [finding for finding in shared if finding.check == SHARED_WITH_STACK]
+    for finding in () if errors else shared:
+        warn(str(finding))
+    return plan, errors

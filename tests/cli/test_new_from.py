@@ -1,0 +1,139 @@
+"""`talos-stacks new --from` starts a second environment."""
+
+import io
+import re
+import shutil
+
+import pytest
+import yaml
+
+from talos_stacks.engine.project_update.release_files import write_project
+from tests.checkout import ROOT
+from tests.cli.new_answers import PLATFORMS, arguments
+from tests.projects import read_files, share_settings, write_files
+
+pytestmark = pytest.mark.slow
+
+PROD = """# yaml-language-server: $schema=docs/stack.schema.json
+encryptionsalt: v1:SECRET
+config:
+  talos-stacks:cluster:
+    versions: { talos: v1.14.9, kubernetes: v1.36.8, contract: v1.14 } # ours
+    name: prod
+    secrets: { importFrom: machineSecrets }
+    platform: { kind: bare-metal }
+    network: { nodes: 10.9.0.0/24, gateway: 10.9.0.1, interface: eth0, vip: 10.9.0.10 }
+    nodes:
+      # the rack
+      - { name: prod-1, role: controlplane, address: 10.9.0.11, installDisk: { serial: S1 }, hold: true }
+      - { name: w, role: worker, count: 2, address: 10.9.0.12, installDisk: /dev/disk/by-path/pci-0000:00:17.0-ata-1 }
+      - { name: old, role: worker, address: 10.9.0.19, installDisk: { serial: S9 }, retire: true }
+  talos-stacks:machineSecrets:
+    secure: v1:SECRET
+  talos-stacks:plain: SECRET
+  # talos-stacks:former: { secure: v1:SECRET }
+  other:token: { secure: SECRET }
+  other:region: east
+"""
+ANSWERS = {
+    "network.vip": "10.9.0.20",
+    "nodes[0].address": "10.9.0.21",
+    "nodes[0].installDisk.serial": "S2",
+    "nodes[1].address": "10.9.0.22",
+}
+
+
+@pytest.fixture(autouse=True)
+def project(monkeypatch, tmp_path):
+    monkeypatch.setattr("sys.stdin", io.StringIO())
+    monkeypatch.chdir(tmp_path)
+    write_project(tmp_path)
+    return tmp_path
+
+
+def options(answers):
+    return [f"--set={key}={value}" for key, value in answers.items()]
+
+
+def needed(run, source):
+    """Return the keys that the error lists, each with the value that the original has."""
+    code, _, err = run("new", "second", "--from", source)
+    assert code == 1
+    return dict(re.findall(r"--set (\S+)=…: the .* in place of (.*)", err))
+
+
+def other_value(key, value):
+    if addresses := re.fullmatch(r"[\d. ]+\.\d+", value):
+        return re.sub(r"\d+(?= |$)", lambda octet: str(int(octet[0]) + 60), addresses[0])
+    if re.fullmatch(r"[\da-f-]{36}", value):
+        return f"abcd{value[4:]}"
+    return value.replace("://", "://second-")
+
+
+def test_copy_keeps_comments_and_order_and_has_no_secret(project, run):
+    write_files(project, {"Pulumi.prod.yaml": PROD.encode(), "patches/node/prod-1/.gitkeep": b""})
+    assert needed(run, "prod").keys() == ANSWERS.keys()
+    code, _, err = run("new", "--from", "prod", "--set=name=staging", *options(ANSWERS))
+    assert code == 0 and "copied patches/node/prod-1/" in err and (project / "patches/node/staging-1/.gitkeep").exists()
+    text = (project / "Pulumi.staging.yaml").read_text()
+    assert text.startswith("# yaml-language-server") and "# ours\n    name: staging\n" in text and "# the rack" in text
+    assert (
+        "{ name: staging-1, role: controlplane," in text
+        and "{ name: w, role: worker, count: 2," in text
+        and "other:region" in text
+    )
+    assert not re.search("SECRET|secrets|hold|retire|prod", text)
+    code, out, err = run("check", "--stack", "staging")
+    assert code == 0 and out.startswith("staging: no findings") and "used in both" not in err
+
+
+@pytest.mark.parametrize("source", [*PLATFORMS, "homelab", "takeover", "shared"])
+def test_listed_values_are_enough_for_a_copy_without_findings(source, project, run):
+    if source in PLATFORMS:
+        assert run("new", ".", *arguments(source, name=source))[0] == 0
+    else:
+        shutil.copy(ROOT / f"Pulumi.{source.replace('shared', 'homelab')}.yaml", project / f"Pulumi.{source}.yaml")
+        shutil.copytree(ROOT / "patches/node/talos-gpu-01", project / "patches/node/talos-gpu-01")
+    if source == "shared":
+        share_settings(project / "Pulumi.shared.yaml", "name")
+    answers = {key: other_value(key, value) for key, value in needed(run, source).items()}
+    code, _, err = run("new", "second", "--from", source, *options(answers))
+    assert code == 0, err
+    _, out, err = run("check", "--without-secrets")
+    assert "second: no findings" in out and "used in both" not in err
+
+
+def test_prompts_lead_to_another_subnet(project, run, monkeypatch):
+    (project / "Pulumi.prod.yaml").write_text(PROD)
+    lines = ["prod", "staging", "10.8.0.10", "10.8.0.11", "S2", "10.8.0.12", "10.8.0.0/24", "10.8.0.1", *[""] * 4]
+    keyboard = io.StringIO("\n".join(lines) + "\n")
+    keyboard.isatty = lambda: True
+    monkeypatch.setattr("sys.stdin", keyboard)
+    assert run("new", "--from", "prod")[0] == 0
+    cluster = yaml.safe_load((project / "Pulumi.staging.yaml").read_text())["config"]["talos-stacks:cluster"]
+    assert cluster["network"] == {
+        "nodes": "10.8.0.0/24",
+        "gateway": "10.8.0.1",
+        "interface": "eth0",
+        "vip": "10.8.0.10",
+    }
+
+
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        (["prod", "--from=prod"], "Pulumi.prod.yaml exists"),
+        (["../b", "--from=prod"], "is not a valid name"),
+        (["b", "--from=prd"], "no stack prd"),
+        (["b", "--from=prod", "--force"], "--force does not apply"),
+        (["b", "--from=prod", "--set=workers=none"], "give one address for each"),
+        (["b", "--from=prod", *options(ANSWERS), "--set=nodes[7].name=c"], "has no place for this key"),
+        (["b", "--from=prod", *options(ANSWERS), "--set=netwrk.vip=c"], "netwrk: unknown key"),
+        (["b", "--from=prod", *options({**ANSWERS, "network.vip": "x"})], "network.vip"),
+        ([], "name the project folder"),
+    ],
+)
+def test_bad_input_writes_nothing(words, error, project, run):
+    before = read_files(write_files(project, {"Pulumi.prod.yaml": PROD.encode()}))
+    code, _, err = run("new", *words)
+    assert code == 1 and error in " ".join(err.split()) and read_files(project) == before

@@ -1,0 +1,102 @@
+"""A new project has few files. Pipelines and Renovate come on request, and `setup` installs the packages."""
+
+import io
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from talos_stacks.project.requirements import pins_in, release_pins
+from tests.cli.new_answers import PLATFORMS, arguments
+from tests.projects import files_added_by_git, read_files
+
+pytestmark = pytest.mark.slow
+
+SETUP = {"Makefile", "install_packages.py", "requirements-hashes.txt"}
+WORKFLOWS = [f"{name}.yml" for name in ("apply", "drift", "preview", "snapshot", "validate")]
+GITHUB = {f"{folder}/{name}" for folder in ("pipelines/github", ".github/workflows") for name in WORKFLOWS}
+EXTRAS = {
+    "--ci=github": {*SETUP, *GITHUB, "pipelines/run", "pipelines/README.md"},
+    "--ci=gitlab": {*SETUP, "pipelines/gitlab.yml", "pipelines/run"},
+    "--ci=operator": {*SETUP, "pipelines/operator.yaml"},
+    "--renovate": {"renovate.json"},
+}
+
+
+@pytest.fixture(autouse=True)
+def no_terminal(monkeypatch, tmp_path):
+    monkeypatch.setattr("sys.stdin", io.StringIO())
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture
+def project(run, tmp_path):
+    assert run("new", "mine", *arguments("bare-metal"))[0] == 0
+    return tmp_path / "mine"
+
+
+@pytest.mark.parametrize("platform", PLATFORMS)
+def test_new_project_has_eight_short_files(platform, run, tmp_path):
+    run("new", "mine", *arguments(platform))
+    names = {*files_added_by_git(tmp_path / "mine"), ".gitignore"}
+    assert len(names) == 8 and sum(len((tmp_path / "mine" / name).read_text()) for name in names) < 5000
+
+
+@pytest.mark.parametrize("option", EXTRAS)
+def test_extra_is_the_same_from_new_and_from_update(option, project, run, tmp_path):
+    before = read_files(project)
+    assert run("update", "--project", "mine", option, "--yes")[0] == 0
+    assert read_files(project).keys() - before.keys() == EXTRAS[option]
+    assert "is up to date" in run("update", "--project", "mine")[1]
+    run("new", "other/mine", *arguments("bare-metal"), option)
+    assert read_files(tmp_path / "other/mine") == read_files(project)
+
+
+@pytest.mark.parametrize(
+    ("ci", "name"), [("github", ".github/workflows/validate.yml"), ("gitlab", "pipelines/gitlab.yml")]
+)
+def test_pipeline_rehearses_the_stacks_of_the_project(ci, name, project, run):
+    run("update", "--project", "mine", "--ci", ci, "--yes")
+    assert "[mine] # the stacks to rehearse" in (project / name).read_text()
+
+
+def test_own_workflow_of_the_same_name_is_kept(project, run):
+    (own := project / ".github/workflows/apply.yml").parent.mkdir(parents=True)
+    own.write_text("ours")
+    assert "apply.yml exists and is kept" in run("update", "--project", "mine", "--ci=github", "--yes")[1]
+    assert own.read_text() == "ours"
+
+
+def test_deleted_extra_returns_only_on_request(project, run):
+    light = read_files(project)
+    run("update", "--project", "mine", "--ci=operator", "--yes")
+    for name in ("pipelines/operator.yaml", "Makefile", "install_packages.py"):
+        (project / name).unlink()
+    run("update", "--project", "mine", "--yes")
+    assert read_files(project) == light
+    run("update", "--project", "mine", "--ci=operator", "--yes")
+    assert (project / "pipelines/operator.yaml").exists()
+
+
+def test_setup_installs_the_locked_dependencies_with_hashes_and_changes_no_file(project, run, monkeypatch):
+    installed = []
+
+    def pip(command, **_):
+        if "--require-hashes" in command:
+            installed.append(Path(command[-1]).read_text("utf-8-sig"))
+        return subprocess.CompletedProcess(command, 0)
+
+    with (project / "requirements.txt").open("a") as file:
+        file.write("ours==1 --hash=sha256:56ef\n")
+    before = read_files(project)
+    monkeypatch.setattr(subprocess, "run", pip)
+    assert run("setup", "--project", "mine")[0] == 0
+    assert {*release_pins(), "ours==1"} <= {*pins_in(installed[0])} and "--hash=sha256:56ef" in installed[0]
+    assert {name: text for name, text in read_files(project).items() if not name.startswith(".venv")} == before
+
+
+def test_setup_needs_the_release_of_the_project(project, run):
+    (project / "talos-stacks.json").write_text(json.dumps({"version": "0.0.9"}))
+    code, _, err = run("setup", "--project", "mine")
+    assert code == 1 and "install 0.0.9, or run `talos-stacks update` first" in " ".join(err.split())
