@@ -181,7 +181,9 @@ def _disks(hardware: Hardware, wanted: Sequence[VolumeSettings], system: str) ->
 
 def _with_ports(hardware: Hardware, settings: Settings, config: Configuration) -> Hardware:
     logical, aliases = created_links(config), links.aliases(settings.documents)
-    used = [name if isinstance(name, str) else links.device_selector(name) for name in required_links(config) if name]
+    used: list[Reference] = [
+        name if isinstance(name, str) else links.device_selector(name) for name in required_links(config) if name
+    ]
     # The hardware check lets a machine lack the following ports.
     used += [document.name for document in config.documents if document.kind in ("DHCPv6Config", "EthernetConfig")]
     used += [name for document in config.of_kind("VRFConfig") for name in document.values.get("links") or ()]

@@ -311,7 +311,9 @@ async def test_labels_that_describe_the_old_machine_or_are_configured_are_not_co
     kubernetes.nodes["node-1"]["spec"]["providerID"] = "openstack:///1" if has_cloud else ""
     drivers = [{"topologyKeys": ["openebs.io/nodename"]}, {"topologyKeys": None}, {"topologyKeys": list(zone)}]
     kubernetes.add("csinodes", {"metadata": {"name": "node-1"}, "spec": {"drivers": drivers}})
-    steps.config = json.dumps({"version": "v1alpha1", "machine": {"nodeLabels": {"tier": "new"}}})
+    flags = dict.fromkeys(("service-account-issuer", "api-audiences"), "https://kubernetes.default.svc.cluster.local")
+    config = {"machine": {"nodeLabels": {"tier": "new"}}, "cluster": {"apiServer": {"extraArgs": flags}}}
+    steps.config = json.dumps({"version": "v1alpha1", **config})
     await steps.before_removal("node-1")
     steps.replace("node-1")
     steps.label("node-1", {"own": "new"})
