@@ -50,9 +50,9 @@ COMMAND_GROUPS = {
         "kubeadm": "migrate a kubeadm cluster to Talos",
     },
     "Project": {
+        "update": "update a project to the installed release, or add pipelines",
         "manual": "print a page of the manual",
         "setup": "install a project's packages, pinned and with hashes",
-        "update": "update a project to the installed release, or add pipelines",
         "manifests": "render a stack's Helm charts",
         "pulumi": "run Pulumi, for example to log in or to set a secret",
         "schema": "print the JSON schema of stack files",
@@ -112,8 +112,8 @@ class Documented(click.Command):
                 formatter.write_paragraph()
                 formatter.write_text(section)
         if ctx.parent:
-            with formatter.section("The manual has the details"):
-                formatter.write(f"  talos-stacks manual {manual_section(ctx.command_path)}\n")
+            with formatter.section("For details, pass this to `talos-stacks manual`"):
+                formatter.write(f"  {manual_section(ctx.command_path)}\n")
 
 
 def definitions(text: str) -> list[tuple[str, str]]:

@@ -68,5 +68,5 @@ def test_take_needs_the_name_of_the_project(assert_needs_name, tmp_path):
 def test_update_needs_its_own_name(assert_needs_name, tmp_path, monkeypatch):
     files = [FileChange("Makefile", None, b"new")]
     plan = UpdatePlan("9.0.0", files, EnvironmentAction.KEEP, notes=[], impact=UpdateImpact(), conflicts=[])
-    monkeypatch.setattr(update, "plan_update", lambda _: plan)
+    monkeypatch.setattr(update, "plan_update", lambda *_: plan)
     assert_needs_name(make_project(tmp_path, {}, {}), "update", name="update")

@@ -108,6 +108,7 @@ def test_update_moves_an_old_project_to_the_wheel(wheel: Path, tmp_path: Path) -
     project = old_project(tmp_path / "old")
     assert "the patch files change no machine config" in run(wheel, "talos-stacks", "update", "--yes", cwd=project)
     assert not list(project.glob("patches/**/*.yaml*"))
+    shutil.copytree(ROOT / "patches/node", project / "patches/node")  # the GPU node needs its kernel modules
     check = run(wheel, ".venv/bin/talos-stacks", "check", "--without-secrets", cwd=project)
     assert check.startswith("homelab: no findings")
 
