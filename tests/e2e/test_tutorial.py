@@ -100,7 +100,7 @@ def test_tutorial_works_as_written(terminal: Terminal) -> None:
     installation, creation, *steps = blocks(PAGE, "console", "yaml", "text")
     assert installation.text == "pipx install .\n", "the fixture installs the wheel instead"
     terminal.run(creation.text)
-    terminal.run("rm -r Makefile .venv")  # a fresh clone has no .venv either
+    terminal.run("rm -r .venv")  # a fresh clone has no .venv either
     output = ""
     for step in steps:
         if pressed := CTRL_C.match(step.text):
