@@ -10,7 +10,7 @@ import pulumi
 from talos_stacks.clients.talos import Credentials, TalosError
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE
-from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.schematic import installed_release
@@ -22,7 +22,7 @@ from talos_stacks.topology import Node, Topology
 from .inputs.plan import default_config, render_patches
 from .inputs.topology import TopologyInput, to_mapping
 from .runtime.registry import current_program
-from .state.previous import StateReader
+from .state.migrations import StateReader
 
 
 async def warn_of_other_version(topology: Topology, node: Node, bundle: Bundle) -> None:

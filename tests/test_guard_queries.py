@@ -26,7 +26,7 @@ EXISTING = {
     "lifecycle/health/pulling.py:explain_failed_pull",
     "lifecycle/workload/shortfalls.py:_last_warning",
     "lifecycle/node/config_change.py:has_config",
-    "lifecycle/node/config_markers.py:running_early_config",
+    "lifecycle/node/config_trial.py:running_early_config",
     "lifecycle/node/losses.py:describe_erased_disks",
     "lifecycle/node/kubernetes_node.py:describe_absent_nodes",
     "lifecycle/node/lease_gate.py:is_renewed_within",

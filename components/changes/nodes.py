@@ -13,9 +13,9 @@ from talos_stacks.machineconfig.pod_impact import runs_ordinary_pods
 from talos_stacks.machinery.encryption import provider_names
 from talos_stacks.machinery.releases.versions import image_version
 from talos_stacks.platforms.bare_metal.servers import describe_boot
-from talos_stacks.state import host_outage
+from talos_stacks.state import proxmox
 from talos_stacks.state.deployed import AppliedConfig
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from talos_stacks.state.update_records import ChangeRecord
 from talos_stacks.topology import Node, Topology
 
@@ -333,7 +333,7 @@ def _hold_finding(change: StackChange, node: Node, problem: str, hint: str) -> F
         keys = "another `host` and a free `vmId`" + (", and without `adopt`" if node.is_imported else "")
         hint = change.rebuild_obstacles.get(node.name) or (
             f"wait for {host}, retire the node, or rebuild it with {keys}; the last two give up all data on its disks"
-            f" ({host_outage.MANUAL})"
+            f" ({proxmox.MANUAL})"
         )
         return Finding.at(change.topology.place_of(node), node.name, problem, hint)
     return Finding.at((*change.topology.place_of(node), "hold"), True, problem, hint)

@@ -10,12 +10,12 @@ import pulumi
 from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import invocations, is_replacement_requested, replace_targets
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
-from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
+from talos_stacks.lifecycle.rollout.order import STOP_AFTER, Deadline
 from talos_stacks.machinery.encryption import provider_names
 from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import AppliedConfig
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import PLATFORMS
 

@@ -14,7 +14,7 @@ from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.lifecycle.health.quorum import ACCEPT, ACCEPT_HINT
 from talos_stacks.machinery.releases.versions import Version, image_version
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from talos_stacks.topology import Node, Topology
 
 from ..runtime.messages import node_list

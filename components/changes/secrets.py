@@ -24,7 +24,7 @@ from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, listed_
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
 from talos_stacks.machinery.releases.versions import parse_tag
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from talos_stacks.state.update_records import ChangeRecord
 from talos_stacks.topology import Node, Topology
 

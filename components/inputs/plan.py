@@ -18,8 +18,7 @@ from talos_stacks.machineconfig.layers import find_orphaned_patches
 from talos_stacks.machineconfig.manifests import bootstrap_objects
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
-from talos_stacks.migration.lost_state import as_import, check_rebuildable
-from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
+from talos_stacks.migration.secrets_source import SecretsSource, as_import, check_rebuildable, secrets_source
 from talos_stacks.migration.validation import Validation, validate_stack
 from talos_stacks.platforms.bare_metal.servers import check_redfish_extra
 from talos_stacks.project import PROJECT as NAMESPACE

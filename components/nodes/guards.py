@@ -12,7 +12,7 @@ from talos_stacks.engine.invocation import is_partial_update, is_replacement_req
 from talos_stacks.findings import join_names
 from talos_stacks.state import Resource, StateIndex, StateResource, reveal, urn_type
 from talos_stacks.state.erasures import describe_unconfirmed, has_storage, may_erase, storage_key
-from talos_stacks.state.inputs import DEFAULTS, diff_inputs
+from talos_stacks.state.machine_changes import DEFAULTS, diff_inputs
 from talos_stacks.state.scaleway import successor_name
 
 from .base import PlatformModule

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator,
 import pulumi
 
 from talos_stacks.machineconfig.impact_table import Impact
-from talos_stacks.state.inputs import Change, diff_state, reboot_causes
+from talos_stacks.state.machine_changes import Change, diff_state, reboot_causes
 from talos_stacks.topology import Topology
 
 from ..runtime.messages import api_outage_suffix, name_list

@@ -19,8 +19,8 @@ from talos_stacks.lifecycle.rollout.changes import early_config
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, UpdateFacts
 from talos_stacks.lifecycle.updates.pending import PendingChanges, deployed_node, desired_node, plan_changes
-from talos_stacks.machineconfig.manual_edits import is_revert_requested
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
+from talos_stacks.machineconfig.value_changes import is_revert_requested
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import KubeadmNode, Node, Topology

@@ -23,7 +23,7 @@ from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS
 from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.node.config_markers import settled_configs
+from talos_stacks.lifecycle.node.config_trial import settled_configs
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machineconfig.impact import NO_KEXEC, Effect, effects_of_texts

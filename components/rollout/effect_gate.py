@@ -18,8 +18,7 @@ from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection
 from talos_stacks.lifecycle.inspection.node_marks import marks_in
 from talos_stacks.lifecycle.node import config_trial
-from talos_stacks.lifecycle.node.config_markers import MARK, trial_end
-from talos_stacks.lifecycle.node.config_trial import ConfigTrial, Gate, TrialError
+from talos_stacks.lifecycle.node.config_trial import MARK, ConfigTrial, Gate, TrialError, trial_end
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.effects import EffectCheck, MarkGate
 from talos_stacks.lifecycle.rollout.health import HealthProbe

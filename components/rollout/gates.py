@@ -14,12 +14,12 @@ from talos_stacks.lifecycle.health.conditions import Condition
 from talos_stacks.lifecycle.health.manifest_status import unapplied_manifests, unloaded_manifests
 from talos_stacks.lifecycle.health.polling import WaitOptions, assume, label, wait
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.node.config_markers import wait_for_configs
+from talos_stacks.lifecycle.node.config_trial import wait_for_configs
 from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.impact import effects_of_texts
-from talos_stacks.machineconfig.manual_edits import edited_paths
+from talos_stacks.machineconfig.value_changes import edited_paths
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import Node
 

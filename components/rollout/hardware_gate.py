@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.health.conditions import API_RESPONDS, in_maintenanc
 from talos_stacks.lifecycle.health.installation import may_reconfigure
 from talos_stacks.lifecycle.health.polling import label, poll_until
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.node.config_markers import settled_configs
+from talos_stacks.lifecycle.node.config_trial import settled_configs
 from talos_stacks.lifecycle.node.direct_route import (
     check_route_to_new_machines,
     describe_missing_route,

@@ -10,8 +10,8 @@ import pulumi
 
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.polling import report_heartbeats
-from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.order import TimeLimitReached
 from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.topology import Node

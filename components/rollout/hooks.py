@@ -19,9 +19,9 @@ from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
-from talos_stacks.lifecycle.rollout.deadline import Deadline
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.order import Deadline
 from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup

@@ -14,7 +14,7 @@ from talos_stacks.clients.talos import ApplyMode, Code, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, label
 from talos_stacks.lifecycle.node.config_change import ConfigChange
-from talos_stacks.lifecycle.node.config_markers import MARK, running_early_config, unstage
+from talos_stacks.lifecycle.node.config_trial import MARK, running_early_config, unstage
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.lifecycle.rollout.operation import NodeOperation

@@ -12,9 +12,8 @@ from collections.abc import Collection, Mapping
 import pulumi
 
 from talos_stacks.engine.invocation import is_partial_update
-from talos_stacks.lifecycle.rollout.deadline import Deadline, TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
-from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.order import Deadline, RolloutOrder, TimeLimitReached
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.topology import Node
 

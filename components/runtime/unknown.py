@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 import pulumi
 
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.properties import CA_KINDS
+from talos_stacks.state.resource import CA_KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.unknown_values import UnknownValues
 

@@ -10,15 +10,15 @@ import pulumi
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
+from talos_stacks.engine.backend import MANUAL, REPLACE_HINT
 from talos_stacks.engine.credential_copies import StackCredentials, replaced_logins, with_inputs
 from talos_stacks.engine.invocation import invocations, option_values
-from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.platforms.trust import PlatformApi, with_deployed_api
 from talos_stacks.project.release import describe_newer_state, installed_release
 from talos_stacks.state import Resource, StateIndex, StateResource, urn_type
 from talos_stacks.state.deployed import IS_IMPORTED
-from talos_stacks.state.host_outage import MANUAL as OUTAGE_MANUAL
-from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.proxmox import MANUAL as OUTAGE_MANUAL
+from talos_stacks.state.proxmox import HostOutage
 from talos_stacks.state.update_records import WRITTEN_BY, stored_releases
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS

@@ -1,34 +1,44 @@
-"""Migrate the previous state and keep what it has, so that an update changes only what it must."""
+"""The state migrations, which read the entries that the previous update left, and rewrite some of them."""
 
 import base64
 import copy
-from collections.abc import Iterator, Mapping, Sequence
+import shlex
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
 
 import pulumi
+from pulumi.runtime import mocks, settings
+from pulumi.runtime.proto.resource_pb2 import RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS
+from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
 from talos_stacks.clients.talos import address_map
 from talos_stacks.clients.talos.kubernetes import with_server
 from talos_stacks.core import tokens
 from talos_stacks.core.tokens import BARE_METAL_NODE, MACHINE_CONFIG
-from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.engine.invocation import UNKNOWN_COMMAND, invocations
+from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.machineconfig.client_certificate import KUBERNETES_ADMIN, TALOS_ADMIN, renew_if_due
 from talos_stacks.machinery import Bundle, client_certificate
 from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.secrets import encode_pem, from_properties, normalize_keys, read_secrets_yaml, to_properties
 from talos_stacks.migration.secrets_source import SecretsSource
-from talos_stacks.state import Resource, StateIndex, StateResource, reveal
+from talos_stacks.state import Resource, StateIndex, StateResource, reveal, urn_name
+from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Node, Topology
+
+from ..runtime.sdk import is_inline_program
+from .guards import is_newer_state
 
 _Pair = tuple[str, str]
 """A certificate and its key, in PEM format."""
 _LEAST_VALIDITY = timedelta(days=31)
 """The Talos provider fetches a kubeconfig again 30 days before it expires, so a renewal waits no longer."""
 _FROM_KUBEADM = ("k8s", "k8s_aggregator", "k8s_service_account", "etcd", "bootstrap_token")
+Migration = Callable[[pulumi.StateMigrationArgs], pulumi.StateMigrationResult | None]
 
 
 class AddressMapping:
@@ -250,3 +260,75 @@ def keep_unchanged(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTr
     """Ignore all changes to a resource. They would bypass the health gates."""
     options = pulumi.ResourceOptions(ignore_changes=["*"] if isinstance(args.resource, pulumi.CustomResource) else [])
     return pulumi.ResourceTransformationResult(args.props, pulumi.ResourceOptions.merge(args.opts, options))
+
+
+class StateReader:
+    """The undecoded resources of a component and its children. ``StateIndex`` reads them."""
+
+    resources: Sequence[Resource] = ()
+
+    def __init__(self) -> None:
+        """Raise ``pulumi.RunError`` under Pulumi's own mocks, where the SDK would ask for a newer Pulumi CLI."""
+        is_mocked = isinstance(settings.get_monitor(), mocks.MockMonitor)
+        if is_mocked and not settings.monitor_supports_feature(RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS):
+            raise pulumi.RunError(
+                "`pulumi.runtime.set_mocks` lacks the state migrations that this component needs; run the program with"
+                " `talos_stacks.run_with_mocks`, which also takes your mocks (docs/how-to/library.md#test-your-program)"
+            )
+
+    def read(self, args: pulumi.StateMigrationArgs) -> None:
+        """Store the state. This is a state migration that changes nothing."""
+        self.resources = args.old_state
+
+    @property
+    def has_secrets(self) -> bool:
+        """Whether the state has the machine secrets."""
+        return bool(StateIndex(self.resources).outputs(tokens.SECRETS))
+
+    def read_during(self, migration: Migration, *later: Migration) -> Migration:
+        """Return one migration that stores the state and then runs these, which must not rename resources.
+
+        Pulumi would transfer and log the whole state for each migration that is registered separately.
+        """
+
+        def read_and_migrate(args: pulumi.StateMigrationArgs) -> pulumi.StateMigrationResult | None:
+            self.read(args)
+            if is_newer_state(self.resources):  # The program rejects it, and must leave it as it is.
+                return None
+            result = None
+            for step in (migration, *later):
+                current = pulumi.StateMigrationArgs(args.urn, result.new_state) if result else args
+                result = step(current) or result
+            return result
+
+        return read_and_migrate
+
+
+def require_state_migrations() -> None:
+    """Raise ``pulumi.RunError`` if Pulumi's command is unknown, or is one that will run no migration."""
+    commands = invocations(pulumi.get_stack())
+    if is_inline_program():  # A Pulumi that has started its caller works on another stack.
+        commands = [command for command in commands if command.client]
+    if not commands and isinstance(settings.get_monitor(), ResourceMonitorStub):
+        raise pulumi.RunError(UNKNOWN_COMMAND)
+    for command in commands:
+        if command.operation in ("refresh", "destroy"):
+            raise pulumi.RunError(
+                f"nothing was changed: `pulumi {command.operation} --run-program` does not show the state to the"
+                " program, which would treat the stack as new; omit --run-program, and unset PULUMI_RUN_PROGRAM"
+            )
+
+
+def renamed_cluster_error(urn: str, old_name: str) -> pulumi.RunError:
+    """Report a component whose VMs are in the state below its previous name, and return the error.
+
+    Pulumi passes a component only its own state, and an alias would need the old name before any state can be read.
+    """
+    prefix, name = urn.removesuffix(urn_name(urn)), urn_name(urn)
+    send(ProgramReport(renamed_to=name))
+    command = shlex.join(["pulumi", "state", "rename", prefix + old_name, name])
+    return pulumi.RunError(
+        f"nothing was changed: the state has this cluster's VMs under another name than {name}, so their disks cannot"
+        " be compared with the stack file; restore the previous name, use the command `talos-stacks up`, or first"
+        f" run: {command}"
+    )

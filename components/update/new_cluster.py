@@ -13,7 +13,7 @@ from talos_stacks.clients.talos import address_map, https
 from talos_stacks.clients.talos.tls import API_SERVER_NAME, demands_certificate
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import Finding, Path
-from talos_stacks.lifecycle.node.routes import talos_servers
+from talos_stacks.lifecycle.node.task_inputs import talos_servers
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.migration.validation import find_conflicts

@@ -25,9 +25,9 @@ from talos_stacks.lifecycle.rollout.health import HEAD_START
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state import StateIndex, StateResource, reveal, urn_name, urn_type
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.inputs import DEFAULTS
-from talos_stacks.state.properties import MACHINE
+from talos_stacks.state.machine_changes import DEFAULTS
 from talos_stacks.state.report import ProgramReport, send
+from talos_stacks.state.resource import MACHINE
 from talos_stacks.topology import Node, Topology
 
 from ..images import BootImages

@@ -18,8 +18,7 @@ from talos_stacks.machinery import Bundle, ConfigError
 from talos_stacks.project.own_code import is_standard_program
 from talos_stacks.project.release import installed_release
 from talos_stacks.state.differences import Differences
-from talos_stacks.state.host_outage import HostOutage
-from talos_stacks.state.proxmox import recorded_uuid
+from talos_stacks.state.proxmox import HostOutage, recorded_uuid
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.state.update_records import FINISHED
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of

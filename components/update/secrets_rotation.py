@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.properties import CA_KINDS, KINDS
+from talos_stacks.state.resource import CA_KINDS, KINDS
 from talos_stacks.topology import Topology
 
 from ..machine_secrets import MachineSecrets

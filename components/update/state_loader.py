@@ -14,8 +14,7 @@ from talos_stacks.topology import Topology
 
 from ..inputs.plan import validation_error
 from ..state.guards import reject_newer_state, reject_used_plan
-from ..state.migrations import AddressMapping, CertRenewal, SecretsCorrection
-from ..state.previous import StateReader
+from ..state.migrations import AddressMapping, CertRenewal, SecretsCorrection, StateReader
 
 
 @dataclass(frozen=True)

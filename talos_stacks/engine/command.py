@@ -10,9 +10,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.core.console.terminal import write_message
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
+from talos_stacks.engine.backend import explain_other_organization, precheck_error
 from talos_stacks.engine.flags import (
     RUN_PROGRAM,
     SELECTING_FLAGS,
@@ -28,7 +29,6 @@ from talos_stacks.engine.flags import (
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.passphrase import ask_for_passphrase, reject_new_empty_passphrase
 from talos_stacks.engine.stack import PulumiStack, prepare_launch, project_folder
-from talos_stacks.engine.stack_errors import explain_other_organization, precheck_error
 from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool
 from talos_stacks.engine.tools.sources import use_project
 

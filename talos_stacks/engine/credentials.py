@@ -12,6 +12,7 @@ from typing import Any
 
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import ONLY_STATE
+from talos_stacks.engine.backend import MANUAL, REPLACE_HINT
 from talos_stacks.engine.credential_access import AccessProblem, find_access_problem
 from talos_stacks.engine.credential_copies import (
     Inputs,
@@ -25,7 +26,6 @@ from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.ports.port_forwards import configured_cluster
 from talos_stacks.engine.preview import run_program
 from talos_stacks.engine.stack import PulumiStack, parse_json, project_name
-from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.findings import FindingsError
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex

@@ -11,9 +11,9 @@ from datetime import datetime
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.environment import is_pipeline
 from talos_stacks.core.errors import PulumiError
+from talos_stacks.engine.backend import LOCK_ENTRY, LOCK_ENTRY_FORMAT
 from talos_stacks.engine.processes import ProcessStart, command_line, current_user, owner_and_start_time, process_start
 from talos_stacks.engine.stack import PulumiStack, project_name
-from talos_stacks.engine.stack_errors import LOCK_ENTRY, LOCK_ENTRY_FORMAT
 from talos_stacks.engine.statefiles import SCHEME, StateFiles, can_read_locks
 
 _UNCHANGED = "nothing was changed"

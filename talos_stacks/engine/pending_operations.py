@@ -10,9 +10,9 @@ from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError, OperationError, PulumiError
+from talos_stacks.engine.backend import MANUAL, REPLACE_HINT
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.stack import PulumiStack, parse_json
-from talos_stacks.engine.stack_errors import MANUAL, REPLACE_HINT
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex, StateResource
 

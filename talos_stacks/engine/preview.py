@@ -10,13 +10,13 @@ from typing import Any
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.progress import EventKind
+from talos_stacks.engine.backend import DUPLICATE_ENTRY, credential_hints, explain_error
 from talos_stacks.engine.flags import selects_resources
 from talos_stacks.engine.launcher import Result
 from talos_stacks.engine.stack import PulumiStack, parse_json
-from talos_stacks.engine.stack_errors import DUPLICATE_ENTRY, credential_hints, explain_error
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateResource, urn_name, urn_type
-from talos_stacks.state.host_outage import MANUAL, HostOutage
+from talos_stacks.state.proxmox import MANUAL, HostOutage
 from talos_stacks.state.report import ProgramReport, ReportError, report_file
 
 NO_ROUTE = "HTTP 595"

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from talos_stacks.core import tokens
-from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.core.console.terminal import write_message
 from talos_stacks.core.errors import PulumiError
+from talos_stacks.engine.backend import CORRUPT_STATE, LOCKED, explain_error
 from talos_stacks.engine.lock_holders import (
     LockHolder,
     blocking_holders,
@@ -23,7 +24,6 @@ from talos_stacks.engine.lock_holders import (
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.pending_operations import OrphanError, clean_up, has_orphans, require_access_to_orphans
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, combined_output, project_folder, project_name
-from talos_stacks.engine.stack_errors import CORRUPT_STATE, LOCKED, explain_error
 from talos_stacks.engine.statefiles import SCHEME, StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex

@@ -20,7 +20,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state import StateIndex
 from talos_stacks.state.own_program import cluster_urns, has_stored_topology, stored_topology
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
 

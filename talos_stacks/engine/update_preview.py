@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import UNREACHABLE_VMS
+from talos_stacks.engine.backend import DUPLICATE_ENTRY
 from talos_stacks.engine.flags import RUN_PROGRAM
 from talos_stacks.engine.preview import PulumiPreview, next_steps, run_preview
 from talos_stacks.engine.stack import PulumiStack, combined_output
-from talos_stacks.engine.stack_errors import DUPLICATE_ENTRY
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex, urn_name
 

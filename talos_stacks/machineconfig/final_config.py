@@ -7,7 +7,7 @@ from functools import cached_property, lru_cache
 from typing import Any
 
 from talos_stacks.findings import Finding, Location
-from talos_stacks.machineconfig.contracts.parts import kept_fields, kept_kinds
+from talos_stacks.machineconfig.contracts.defaults import kept_fields, kept_kinds
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.model import Patch, project_path
 from talos_stacks.machineconfig.paths import (

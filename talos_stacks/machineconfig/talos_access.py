@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from talos_stacks.machineconfig.contracts.parts import part_of
+from talos_stacks.machineconfig.contracts.defaults import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.paths import MAIN, Path

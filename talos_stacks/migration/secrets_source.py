@@ -1,17 +1,18 @@
 """Read and validate the machine secrets that a stack imports. Findings never contain a secret value."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
 from talos_stacks.core import limits
-from talos_stacks.findings import Finding
+from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.importing import ImportedSecrets, SecretsImportError, import_secrets_yaml
 from talos_stacks.machinery.secrets import encode_pem, write_secrets_yaml
 from talos_stacks.migration.kubeadm import pki
 from talos_stacks.topology import Topology
+from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
@@ -125,3 +126,18 @@ def _validate(path: Path, load: Callable[[], ImportedSecrets], finding: Locate, 
         kubernetes_ca=bundle.k8s,
         etcd_ca=bundle.etcd,
     )
+
+
+def check_rebuildable(topology: Topology) -> Iterator[Finding]:
+    """Yield what the stack file needs before an import, so that nothing is created a second time."""
+    if topology.migration:
+        hint = "remove it, and the nodes that do not run Talos yet, until the state is rebuilt"
+        yield Finding.at(("kubeadm",), NOTHING, "would continue the migration", hint)
+    yield from PLATFORMS[topology.platform.kind].import_obstacles(topology)
+
+
+def as_import(topology: Topology) -> Topology:
+    """Return the topology that imports its secrets and its VMs, and restores no snapshot."""
+    secrets = topology.secrets.model_copy(update={"generate": False, "import_from": MACHINE_SECRETS_KEY})
+    imported = topology.with_each_node(lambda node: node.as_imported())
+    return imported.model_copy(update={"secrets": secrets, "bootstrap_given": None})

@@ -15,9 +15,9 @@ from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state import StateIndex, StateResource, reveal, urn_name
-from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.machine_secrets import DeployedSecrets, unfinished_rotations
-from talos_stacks.state.properties import BACK, KINDS, MACHINE
+from talos_stacks.state.proxmox import HostOutage
+from talos_stacks.state.resource import BACK, KINDS, MACHINE
 from talos_stacks.state.scaleway import boot_images, machine_zones
 from talos_stacks.state.update_records import BegunUpdate, ChangedNodes, ChangeRecord, stored_releases
 from talos_stacks.topology import Node, Topology

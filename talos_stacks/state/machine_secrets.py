@@ -13,7 +13,7 @@ from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.clients import certificate_expiry, issue_identity
 from talos_stacks.machinery.secrets import from_properties, normalize_keys
 from talos_stacks.state import StateIndex
-from talos_stacks.state.properties import CA_KINDS, KINDS
+from talos_stacks.state.resource import CA_KINDS, KINDS
 
 _LIFETIME = timedelta(hours=1)
 

@@ -16,9 +16,8 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 from talos_stacks.core.internal_variables import INPUTS_REPORT
 from talos_stacks.state.differences import Differences
-from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.machine_changes import MachineChange
-from talos_stacks.state.proxmox import VmMigration
+from talos_stacks.state.proxmox import HostOutage, VmMigration
 
 VERSION = 7
 """A release that changes any class in the report increments this. A command rejects any other version."""

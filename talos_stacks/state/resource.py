@@ -16,6 +16,17 @@ from talos_stacks.core.trees import children
 SIGNATURE_KEY = "4dabf18193072939515e22adb298388d"
 """The key that marks a special value. In this project's state, that is always a secret."""
 _SIGNATURE = "1b47061264138c4ac30d75fd1eb44270"
+BACK = "back"
+"""The output that a refresh sets if the removed kubeadm machine is running again."""
+
+MACHINE = "machine"
+"""The input with the ID of a machine that the user's program has created."""
+
+CA_KINDS = ("talos", "kubernetes")
+"""The CAs that can be rotated, by their names in the stack file."""
+TOKEN = "token"  # noqa: S105 - the bootstrap token's name in the stack file
+KINDS = {**{name: f"{name.title()} CA" for name in CA_KINDS}, TOKEN: "bootstrap token"}
+"""Everything that can be rotated, with its name in messages."""
 
 
 def is_secret(value: Any) -> bool:

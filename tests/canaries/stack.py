@@ -17,7 +17,7 @@ from google.protobuf.json_format import MessageToDict
 from pulumi.runtime import mocks, settings
 from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.inputs import project_folder
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.cli.commands import diff, preview
 from talos_stacks.cli.commands.preview import changes

@@ -11,7 +11,7 @@ import pytest
 from talos_stacks.components.inputs import project_folder
 from talos_stacks.components.runtime import unknown
 from talos_stacks.components.stack import assemble
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.core import tokens

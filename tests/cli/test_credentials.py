@@ -20,11 +20,11 @@ from talos_stacks.clients import scaleway
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine import command, credential_access, credentials, recovery, update_preview
+from talos_stacks.engine.backend import credential_hints
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.stack_errors import credential_hints
 from talos_stacks.engine.stack_file import read
 from talos_stacks.platforms.openstack import orphans
 from talos_stacks.simulator.cloud import proxmox

@@ -8,8 +8,7 @@ import pytest
 from talos_stacks.cli.commands.preview import markdown
 from talos_stacks.cli.output.reports import diff_lines
 from talos_stacks.core.console.hints import hints_for
-from talos_stacks.core.console.terminal import print_json
-from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.console.terminal import print_json, wrap
 from talos_stacks.core.internal_variables import LAB_PREFIX
 from talos_stacks.findings import show
 from talos_stacks.machineconfig.impact_table import Impact

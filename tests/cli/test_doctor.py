@@ -13,8 +13,15 @@ import httpx
 import pytest
 
 from talos_stacks.engine.doctor.backend import check_backend
-from talos_stacks.engine.doctor.machine import check_namespaces, check_plugins, check_pulumi, check_virtualenv
-from talos_stacks.engine.doctor.network import check_factory_and_clock, check_nodes, check_proxy
+from talos_stacks.engine.doctor.machine import (
+    check_factory_and_clock,
+    check_namespaces,
+    check_nodes,
+    check_plugins,
+    check_proxy,
+    check_pulumi,
+    check_virtualenv,
+)
 from talos_stacks.engine.doctor.results import CheckTarget
 from talos_stacks.engine.tools import PULUMI
 from talos_stacks.engine.tools import plugins as provider_plugins
@@ -80,7 +87,7 @@ def test_missing_stack_is_reported_once(
 ) -> None:
     (tmp_path / "severity").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
-    monkeypatch.setattr("talos_stacks.engine.doctor.network.is_reachable", lambda _: True)
+    monkeypatch.setattr("talos_stacks.engine.doctor.machine.is_reachable", lambda _: True)
     results = diagnose(run)  # the only stack needs no --stack
     assert results["backend"]["state"] == "notice" and "is local to this machine" in results["backend"]["message"]
     assert results["stack"]["state"] == "bad" and results["stack"]["hint"].endswith(" stack init lab")
@@ -217,6 +224,6 @@ def test_ca_bundle_gets_a_notice_where_the_providers_ignore_it(checkout, run, sy
 
 def test_unreachable_machines_on_macos_have_the_permission_in_their_hint(tmp_path, monkeypatch):
     monkeypatch.setattr("platform.system", lambda: "Darwin")
-    monkeypatch.setattr("talos_stacks.engine.doctor.network.is_reachable", lambda _: False)
+    monkeypatch.setattr("talos_stacks.engine.doctor.machine.is_reachable", lambda _: False)
     (result,) = check_nodes(CheckTarget(tmp_path, None, load(small_cluster("bare-metal"))))
     assert result.severity == Severity.ERROR and "Local Network" in result.hint

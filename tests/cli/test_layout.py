@@ -201,7 +201,7 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
     state = read_state(read("lab", fake_nodes.checkout))
     fake_nodes.credentials = state.credentials
     monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: state)
-    monkeypatch.setattr("talos_stacks.engine.doctor.network.is_reachable", lambda _: False)
+    monkeypatch.setattr("talos_stacks.engine.doctor.machine.is_reachable", lambda _: False)
     monkeypatch.setattr("asyncio.open_connection", AsyncMock(return_value=(None, Mock())))
     mock_http(monkeypatch, lambda _: httpx.Response(503))
     fake_updates(monkeypatch)

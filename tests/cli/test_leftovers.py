@@ -12,7 +12,7 @@ from talos_stacks.clients.talos import kubernetes
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_file
-from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.proxmox import HostOutage
 from tests.checkout import ROOT
 
 pytestmark = pytest.mark.slow

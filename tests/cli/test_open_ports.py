@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.engine.status.gateway import OpenPorts, findings
+from talos_stacks.engine.status.collect import OpenPorts, findings
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.topology import load
 from tests.topology.stacks import valid

@@ -33,9 +33,8 @@ from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.state.differences import Group
-from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, MachineChange, ReportedVm
-from talos_stacks.state.proxmox import VmMigration
+from talos_stacks.state.proxmox import HostOutage, VmMigration
 from talos_stacks.state.report import FoundConfig, FoundTalos, FoundWork, ProgramReport
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.cli import updates

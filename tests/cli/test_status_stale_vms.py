@@ -16,7 +16,7 @@ from talos_stacks.platforms.proxmox import status
 from talos_stacks.platforms.proxmox.status import query_offline_hosts, query_stale_vms
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import StateIndex
-from talos_stacks.state.host_outage import HostOutage, mark
+from talos_stacks.state.proxmox import HostOutage, mark
 from talos_stacks.topology import load
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site

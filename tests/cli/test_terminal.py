@@ -4,6 +4,7 @@ import pytest
 
 from talos_stacks.core.console.terminal import (
     colorize,
+    keep_whole,
     print_json,
     print_markup,
     print_progress,
@@ -12,7 +13,6 @@ from talos_stacks.core.console.terminal import (
     print_verbatim,
     warn,
 )
-from talos_stacks.core.console.wrapping import keep_whole
 from tests.terminal import COLUMNS, on_terminal, plain
 
 WORDS = " ".join(["word"] * 30)

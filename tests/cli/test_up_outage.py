@@ -6,8 +6,8 @@ import pytest
 
 from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
-from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm
+from talos_stacks.state.proxmox import HostOutage
 from tests.cli.updates import fake_updates, step
 from tests.reports import fake_report
 from tests.terminal import on_terminal

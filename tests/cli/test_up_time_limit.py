@@ -11,8 +11,8 @@ from talos_stacks.cli.output.progress.engine_output import EngineOutput
 from talos_stacks.cli.output.progress.rows import Row
 from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.internal_variables import DEADLINE
-from talos_stacks.lifecycle.rollout import deadline
-from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, TimeLimitReached
+from talos_stacks.lifecycle.rollout import order
+from talos_stacks.lifecycle.rollout.order import STOP_AFTER, TimeLimitReached
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
 
@@ -28,7 +28,7 @@ def updates(checkout, fake_pulumi, monkeypatch):
     updates = fake_updates(monkeypatch)
     slept = []
     clock = SimpleNamespace(time=lambda: 3600 * len(updates.options) + sum(slept), sleep=slept.append)
-    for module in (deadline, options, order_gate):
+    for module in (order, options, order_gate):
         monkeypatch.setattr(module, "time", clock)
     monkeypatch.setattr(order_gate, "read_each", lambda names, *_, **__: dict.fromkeys(names, Readiness()))
     return updates
@@ -73,4 +73,4 @@ def test_all_stacks_share_one_deadline(minutes, soak, updated, run, updates, che
     code, out, _ = run("up", "--all", "--yes", "--stop-after", f"{minutes}m")
     assert [float(environment[DEADLINE]) for environment in updates.environments] == [minutes * 60] * updated
     assert (code, "reached its time limit before" in out) == ((0, False) if updated == 3 else (3, True))
-    assert deadline.time.time() < 10**5
+    assert order.time.time() < 10**5

@@ -14,7 +14,7 @@ from talos_stacks.engine import backend
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import StateIndex
-from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.proxmox import HostOutage
 from tests.components.platforms.proxmox import CSI_DISK, WORKER, cluster, deployed, stack, worker_vm
 from tests.simulator.proxmox_api import OTHER_UUID, proxmox_api
 

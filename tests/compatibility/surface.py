@@ -10,8 +10,7 @@ from unittest.mock import patch
 
 import click
 import yaml
-from talos_stacks.components.state.migrations import BARE_METAL_NODE, MACHINE_CONFIG
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import BARE_METAL_NODE, MACHINE_CONFIG, StateReader
 
 from talos_stacks.cli.main import main
 from talos_stacks.machineconfig.checks import CHECKS

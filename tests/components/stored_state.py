@@ -1,6 +1,6 @@
 """Give a ``Cluster`` under mocks a state. To give every component the same one, set ``StateReader.resources``."""
 
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 _read_during = StateReader.read_during
 

@@ -13,7 +13,7 @@ from talos_stacks.components.bring_up_steps import BringUpSteps
 from talos_stacks.components.inputs.pki import require_stored_pki
 from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 from talos_stacks.components.rollout import kubeadm_admins
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 from talos_stacks.components.update.unfinished_update import StoredUpdate
 
 from talos_stacks import Cluster, ClusterArgs, MachineSecrets, MachineSecretsArgs

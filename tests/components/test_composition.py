@@ -6,7 +6,7 @@ import textwrap
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 import talos_stacks as ts
 from talos_stacks.core import tokens

@@ -5,7 +5,7 @@ import json
 import pulumi
 import pytest
 from pulumi.resource import DependencyResource
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.core import tokens

@@ -9,7 +9,7 @@ import pulumiverse_talos as talos
 import pytest
 from talos_stacks.components.images import BootImages, BootImagesArgs, verify_schematic_id
 from talos_stacks.components.machine_secrets import MachineSecrets, MachineSecretsArgs
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
 from talos_stacks.core import tokens

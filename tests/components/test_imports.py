@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from talos_stacks.components.nodes.imports import ResourceImporter, check_unchanged
 
-from talos_stacks.state.inputs import diff_inputs
+from talos_stacks.state.machine_changes import diff_inputs
 from tests.components.imported import SECRETS
 from tests.components.mocked import Request, requests
 from tests.e2e.support.small import small_cluster

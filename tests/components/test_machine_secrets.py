@@ -6,7 +6,7 @@ from typing import Any
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks import MachineSecrets, MachineSecretsArgs
 from talos_stacks.core import tokens

@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.platforms.proxmox.migration_rules import HostFacts, MigrationFacts, obstacles, reasons_to_stop
-from talos_stacks.state.inputs import reboot_causes
+from talos_stacks.state.machine_changes import reboot_causes
 from talos_stacks.state.proxmox import VmMigration
 
 DATASTORES = {

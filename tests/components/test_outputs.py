@@ -11,7 +11,7 @@ import pytest
 from google.protobuf.json_format import MessageToDict
 from pulumi.runtime import rpc
 from talos_stacks.components.runtime.registry import current_program
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 from talos_stacks.components.update import planning
 
 from talos_stacks import BootImagesArgs, Cluster, ClusterArgs, MachineSecretsArgs

@@ -11,7 +11,7 @@ from talos_stacks.components.inputs import plan as planning
 from talos_stacks.components.rollout.dependencies import ReplacementOrder
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.runtime.registry import ProgramRegistry
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 from talos_stacks.components.update import machines, own_parts
 from talos_stacks.components.update.own_parts import MachineSteps, with_departed
 

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CHECK_DELETION

@@ -6,8 +6,7 @@ import pulumi
 import pytest
 from talos_stacks.components.kubeconfig import guard_kubeconfig
 from talos_stacks.components.runtime.unknown import NewCredentials, new_cas
-from talos_stacks.components.state.migrations import CertRenewal
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import CertRenewal, StateReader
 from talos_stacks.components.testing import _machine_secrets
 
 from talos_stacks import Cluster, ClusterArgs

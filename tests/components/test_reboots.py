@@ -11,7 +11,7 @@ from talos_stacks.components.nodes.hooks import RebootWarnings
 
 from talos_stacks.simulator.fake_providers.proxmoxve.vm_update import needs_reboot
 from talos_stacks.simulator.fake_providers.values import changed_properties
-from talos_stacks.state.inputs import reboot_causes
+from talos_stacks.state.machine_changes import reboot_causes
 from talos_stacks.topology import load
 from tests.components.imported import SECRETS
 from tests.components.mocked import requests

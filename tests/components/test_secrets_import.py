@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks import MachineSecrets, MachineSecretsArgs
 from talos_stacks.components import machine_secrets

@@ -21,8 +21,7 @@ from talos_stacks.cli.output.html_report import html as html_report
 from talos_stacks.cli.output.progress.engine_output import message_of
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.core.console import entrypoint
-from talos_stacks.core.console.terminal import print_json, print_unmasked
-from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.console.terminal import print_json, print_unmasked, wrap
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.secrets.masking import (
     MASK,
@@ -35,7 +34,7 @@ from talos_stacks.core.secrets.masking import (
     masked_streams,
 )
 from talos_stacks.engine.plugin.server import Plugin, _plain_errors
-from talos_stacks.engine.workspace import each_stack
+from talos_stacks.engine.workspace import stack_order
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import encode_pem
 from tests.components.mocked import run_program
@@ -182,7 +181,7 @@ def decrypt_in_child(_):
 
 def test_secrets_of_a_child_process_are_masked_by_its_parent(tmp_path, monkeypatch):
     (tmp_path / "Pulumi.lab.yaml").write_text("config: {talos-stacks:cluster: {name: lab}}")
-    assert mask(each_stack.read_each({"lab": decrypt_in_child}, tmp_path, at_once=1)["lab"]) == MASK
+    assert mask(stack_order.read_each({"lab": decrypt_in_child}, tmp_path, at_once=1)["lab"]) == MASK
 
 
 def test_program_masks_a_config_secret_that_it_does_not_use(monkeypatch):

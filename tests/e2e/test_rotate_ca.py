@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from talos_stacks.machinery import parse_configuration
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from tests.e2e.support.killing import kill_and_recover, read_progress
 from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER
+from talos_stacks.lifecycle.rollout.order import STOP_AFTER
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.kubernetes_api import node_leftovers
 from tests.e2e.support.new_stack import open_ports

@@ -20,8 +20,8 @@ from talos_stacks.engine.destroy import plain
 from talos_stacks.engine.plugin.server import Plugin, Servicer
 from talos_stacks.engine.ports.port_keeper import PortKeeper
 from talos_stacks.platforms.gateway import PortForwardError
-from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.own_program import TOPOLOGY
+from talos_stacks.state.proxmox import HostOutage
 from talos_stacks.state.report import ProgramReport
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.states import secret

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.engine import stack_errors
+from talos_stacks.engine import backend
 
 NOT_LOGGED_IN = "error: PULUMI_ACCESS_TOKEN must be set for login during non-interactive CLI sessions"
 NO_STACK = "error: no stack named 'mine' found"
@@ -41,7 +41,7 @@ def engine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 )
 def test_missing_stack_is_reported_with_a_fix(engine: Path, command: str, stderr: str, reason: str) -> None:
     (engine.parent / "fails").write_text(stderr)
-    assert stack_errors.precheck_error(engine, [command, "--stack", "mine"]) == reason
+    assert backend.precheck_error(engine, [command, "--stack", "mine"]) == reason
     assert (
         engine.parent / "arguments"
     ).read_text() == "stack --show-name --stack mine --non-interactive --color never\n"
@@ -49,17 +49,15 @@ def test_missing_stack_is_reported_with_a_fix(engine: Path, command: str, stderr
 
 def test_other_commands_are_not_prechecked(engine: Path) -> None:
     for arguments in (["stack", "ls"], ["preview"], ["preview", "--stack"], ["up", "--stack", "mine", "--yes"]):
-        assert stack_errors.precheck_error(engine, arguments) == ""
+        assert backend.precheck_error(engine, arguments) == ""
     assert not (engine.parent / "arguments").exists()
 
 
 def test_hint_works_if_pulumi_is_not_on_path(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", "")
-    assert stack_errors.explain_error(NOT_LOGGED_IN, "mine").endswith("with `talos-stacks pulumi login`")
+    assert backend.explain_error(NOT_LOGGED_IN, "mine").endswith("with `talos-stacks pulumi login`")
 
 
 def test_logflow_is_rejected_because_it_logs_keys(tmp_path: Path) -> None:
-    assert "private keys in plaintext" in stack_errors.precheck_error(
-        tmp_path / "pulumi", ["refresh", "-v=9", "--logflow"]
-    )
-    assert stack_errors.precheck_error(tmp_path / "pulumi", ["refresh", "-v=9"]) == ""
+    assert "private keys in plaintext" in backend.precheck_error(tmp_path / "pulumi", ["refresh", "-v=9", "--logflow"])
+    assert backend.precheck_error(tmp_path / "pulumi", ["refresh", "-v=9"]) == ""

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pulumi
 import pytest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
-from talos_stacks.components.state import previous
+from talos_stacks.components.state import migrations
 
 from talos_stacks.engine.invocation import UNKNOWN_COMMAND, Invocation
 from talos_stacks.engine.tools.shims import write_script
@@ -16,7 +16,7 @@ PROGRAM = f"""
 import sys
 sys.path.insert(0, {str(ROOT)!r})
 import pulumi
-from talos_stacks.components.state.previous import require_state_migrations
+from talos_stacks.components.state.migrations import require_state_migrations
 from talos_stacks.engine.invocation import replace_targets
 
 require_state_migrations()
@@ -48,10 +48,10 @@ def test_renamed_pulumi_is_found_and_a_hidden_one_stops_the_program(program, tmp
 
 def test_inline_program_does_not_take_an_outer_pulumi_for_its_own(monkeypatch):
     commands = [Invocation(["up"], None)]
-    monkeypatch.setattr(previous.settings, "get_monitor", lambda: Mock(ResourceMonitorStub))
+    monkeypatch.setattr(migrations.settings, "get_monitor", lambda: Mock(ResourceMonitorStub))
     monkeypatch.setattr(pulumi, "get_root_directory", lambda: "")
-    monkeypatch.setattr(previous, "invocations", lambda _: commands)
+    monkeypatch.setattr(migrations, "invocations", lambda _: commands)
     with pytest.raises(pulumi.RunError, match="cannot be found"):
-        previous.require_state_migrations()
+        migrations.require_state_migrations()
     commands[0] = Invocation(["up", "--client=127.0.0.1:40000"], None)
-    previous.require_state_migrations()
+    migrations.require_state_migrations()

@@ -8,7 +8,7 @@ import pytest
 
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin.resources.base import Call
-from talos_stacks.engine.plugin.resources.platform import GuardResource
+from talos_stacks.engine.plugin.resources.cluster import GuardResource
 from talos_stacks.platforms.scaleway import network_users
 from talos_stacks.platforms.scaleway.network_users import tags_for_stack
 from tests.simulator.scaleway_api import answer_with

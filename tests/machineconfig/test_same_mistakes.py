@@ -10,7 +10,7 @@ from talos_stacks.machineconfig import PlanError, make_plan
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.machineconfig.checks.contract_format import REPLACED
 from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS
-from talos_stacks.machineconfig.contracts.parts import PARTS, part_of
+from talos_stacks.machineconfig.contracts.defaults import PARTS, part_of
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, rewrite_patch
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS

@@ -3,7 +3,7 @@
 import pytest
 
 from talos_stacks.findings import format_path
-from talos_stacks.migration.lost_state import as_import, check_rebuildable
+from talos_stacks.migration.secrets_source import as_import, check_rebuildable
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 

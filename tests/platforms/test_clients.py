@@ -16,7 +16,7 @@ from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.status.gateway import query_open_ports
+from talos_stacks.engine.status.collect import query_open_ports
 from talos_stacks.platforms.clients import ProxmoxLogin, ScalewayLogin, UntrustedError, openstack_login, platform_client
 from talos_stacks.platforms.trust import TRUST_PLATFORM
 from talos_stacks.state import StateIndex

@@ -23,9 +23,7 @@ NOT_SWEPT = {
 }
 """The commands and resources that are not in the table, besides those that the careless operator leaves out."""
 NOT_REACHED = {
-    "It runs only after a failure, so the faults lead to it": (
-        "talos_stacks/lifecycle/node/config_markers.py::unstage",
-    ),
+    "It runs only after a failure, so the faults lead to it": ("talos_stacks/lifecycle/node/config_trial.py::unstage",),
     "It needs a node without its images, as in lifecycle/health/test_pulling.py": (
         "talos_stacks/lifecycle/health/pull_retry.py::_PullRetry._restart",
     ),

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from statistics import median
 
 from talos_stacks.simulator.journal import Entry, JournalEvent
-from talos_stacks.simulator.machine.durations import PULL, UPGRADE
+from talos_stacks.simulator.machine.settings import PULL, UPGRADE
 
 _UP = (JournalEvent.ETCD_UP, JournalEvent.ETCD_VOTING, JournalEvent.APISERVER_UP, JournalEvent.KUBELET_JOINED)
 """The health gate can pass after the last of these events."""

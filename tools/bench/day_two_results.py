@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from talos_stacks.simulator.machine.durations import UPGRADE
+from talos_stacks.simulator.machine.settings import UPGRADE
 
 Rows = Iterator[tuple[str, str]]
 

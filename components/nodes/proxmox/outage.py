@@ -22,8 +22,7 @@ from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.platforms.proxmox.checks import keeping_hint
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.host_outage import MANUAL, HostOutage, stale_vms
-from talos_stacks.state.proxmox import stale_uuids
+from talos_stacks.state.proxmox import MANUAL, HostOutage, stale_uuids, stale_vms
 from talos_stacks.topology import ProxmoxNode
 
 from ...runtime.registry import current_program

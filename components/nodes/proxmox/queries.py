@@ -7,7 +7,7 @@ from typing import TypeVar
 import pulumi
 
 from talos_stacks.clients.proxmox import Client, ProxmoxError, is_token
-from talos_stacks.engine.stack_errors import credential_hints
+from talos_stacks.engine.backend import credential_hints
 from talos_stacks.platforms.clients import platform_client, proxmox_login
 from talos_stacks.platforms.proxmox.guests import LeavingVms
 from talos_stacks.state import StateIndex

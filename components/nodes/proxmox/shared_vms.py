@@ -17,7 +17,7 @@ from talos_stacks.clients.proxmox_vm import Drive, ObservedVm
 from talos_stacks.engine.invocation import is_refreshing
 from talos_stacks.findings import NOTHING, Finding, Path
 from talos_stacks.state import Resource, StateIndex
-from talos_stacks.state.inputs import DISK_REVISION, disk_revision
+from talos_stacks.state.machine_changes import DISK_REVISION, disk_revision
 from talos_stacks.state.proxmox import has_disk_tags
 from talos_stacks.state.update_records import needs_refresh
 from talos_stacks.topology import ProxmoxNode, Topology

@@ -14,7 +14,7 @@ from talos_stacks.clients.scaleway import (
     grow_volume,
 )
 from talos_stacks.platforms.clients import ScalewayLogin, platform_client
-from talos_stacks.state.inputs import disk_revision
+from talos_stacks.state.machine_changes import disk_revision
 from talos_stacks.topology import ScalewayNode, Topology
 
 from ..hooks import unreadable_machine

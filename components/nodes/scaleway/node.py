@@ -11,7 +11,7 @@ from talos_stacks.core import tokens
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.firewall import maintenance_config
 from talos_stacks.platforms.scaleway.network_users import CLUSTER_TAG, tags_for_stack
-from talos_stacks.state.inputs import DISK_REVISION, disk_revision
+from talos_stacks.state.machine_changes import DISK_REVISION, disk_revision
 from talos_stacks.topology import ScalewayNode, Topology
 from talos_stacks.topology.platforms.scaleway.settings import BlockVolume, volume_entries
 

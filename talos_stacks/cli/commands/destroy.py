@@ -14,8 +14,8 @@ from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.cli.output.pulumi_run import UpdateResult, new_log, run_update
+from talos_stacks.cli.output.reports import describe_kind
 from talos_stacks.core import tokens
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.terminal import colorize, print_lines, print_progress, printable
@@ -27,7 +27,7 @@ from talos_stacks.engine.cluster.context import load_topology, run_async
 from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.destroy import checks
-from talos_stacks.engine.destroy.leftovers import (
+from talos_stacks.engine.destroy.checks import (
     describe_destroyed_foundation,
     describe_leftovers,
     require_unused_foundation,

@@ -40,7 +40,7 @@ from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
-from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.machineconfig.provenance.lookup import Cause, OriginsTable, cause_finder
 from talos_stacks.machineconfig.provenance.origins import origins_table
 from talos_stacks.project import revisions

@@ -9,18 +9,20 @@ from talos_stacks.cli.options import Options, named_stack, resolve_project
 from talos_stacks.core.console.terminal import colorize, print_json, print_result
 from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.doctor.backend import check_backend
-from talos_stacks.engine.doctor.bare_metal import check_bmcs, check_hardware
 from talos_stacks.engine.doctor.cluster import check_deployed_cluster
 from talos_stacks.engine.doctor.machine import (
+    check_ca_bundle,
+    check_factory_and_clock,
     check_language_host,
     check_namespaces,
+    check_nodes,
     check_plugins,
+    check_proxy,
     check_pulumi,
     check_tools,
     check_virtualenv,
 )
-from talos_stacks.engine.doctor.network import check_ca_bundle, check_factory_and_clock, check_nodes, check_proxy
-from talos_stacks.engine.doctor.platform import check_platform
+from talos_stacks.engine.doctor.platform import check_bmcs, check_hardware, check_platform
 from talos_stacks.engine.doctor.results import CheckTarget, notice, passed
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.stack_file import read

@@ -14,7 +14,7 @@ from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_state
 from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.cluster.node_ports import note_closed_ports
-from talos_stacks.engine.kubeconfig import merge_kubeconfig
+from talos_stacks.engine.user_config import merge_kubeconfig
 
 _STDOUT = "-"
 _ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other

@@ -9,7 +9,7 @@ import click
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.plan_text import format_batches
+from talos_stacks.cli.output.reports import format_batches
 from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.backend import pulumi_executable

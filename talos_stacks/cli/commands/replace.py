@@ -14,9 +14,9 @@ from talos_stacks.core.internal_variables import WITHOUT_ETCD
 from talos_stacks.engine import backend, updates
 from talos_stacks.engine.cluster.bmcs import power_cycle_environment
 from talos_stacks.engine.labs import resume_command
-from talos_stacks.engine.replacements import ReplacementMarker, urns_to_replace
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_state import with_program_topology
+from talos_stacks.engine.updates import ReplacementMarker, urns_to_replace
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster

@@ -21,7 +21,7 @@ from talos_stacks.engine.workspace.editing import set_cluster_value
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster
-from talos_stacks.state.properties import CA_KINDS
+from talos_stacks.state.resource import CA_KINDS
 
 _ABOUT = """Revoke all talosconfigs or all kubeconfigs that a cluster's CA has signed, by rotating that CA. Nothing
 reboots. The command shows the plan and asks for confirmation.

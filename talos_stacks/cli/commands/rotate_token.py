@@ -3,7 +3,7 @@
 from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
 from talos_stacks.cli.options import Options
-from talos_stacks.state.properties import TOKEN
+from talos_stacks.state.resource import TOKEN
 
 _ABOUT = """Revoke the bootstrap token of a running cluster, and give all nodes a new one. The command shows the plan
 and asks for confirmation.

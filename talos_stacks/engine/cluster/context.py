@@ -21,9 +21,8 @@ from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.identity import find_proven, find_wrong_machines
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node.task_inputs import possible_members
+from talos_stacks.lifecycle.node.task_inputs import possible_members, use_routes
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.lifecycle.updates.differences import Aspect, Requirements, compare
 from talos_stacks.machineconfig.plan import unchecked_plan

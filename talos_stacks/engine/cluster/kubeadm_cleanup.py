@@ -27,8 +27,10 @@ from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, provider_names
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.pem import convert_key, read_key
-from talos_stacks.migration.kubeadm.leftovers import KINDS, PROXY, TOKENS, Leftovers
+from talos_stacks.migration.kubeadm.leftovers import ADMINISTRATORS, KINDS, PROXY, TOKENS, Leftovers
 from talos_stacks.migration.kubeadm.preflight.machines import BOOTSTRAP_TYPE
+from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY
+from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _KEYS: Mapping[str, str] = {
     "k8s": "the Kubernetes CA key",
@@ -226,3 +228,80 @@ async def _delete(api: Client, path: str, uid: str) -> None:
     except KubernetesError as error:
         if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT):  # already deleted, or recreated since
             raise
+
+
+@dataclass(frozen=True)
+class RemainingStep:
+    """Something left over from kubeadm, and its fix. ``may_stay`` means that the fix is optional."""
+
+    problem: str
+    hint: str
+    may_stay: bool = False
+
+
+def remaining_steps(
+    context: ClusterContext, progress: MigrationProgress, folders: Sequence[Path]
+) -> list[RemainingStep]:
+    """Return the steps in order. ``folders`` are searched for copies of kubeadm's keys, besides the project."""
+    return [*_cluster_steps(context, progress), *_credential_steps(context, progress, folders)]
+
+
+def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iterator[RemainingStep]:
+    """Yield the remaining steps in the stack file and in the cluster."""
+    stack, topology = context.stack, context.topology
+    yield from (
+        RemainingStep(blocker, "continue the migration: docs/how-to/migrate-from-kubeadm.md#5-migrate-in-steps")
+        for blocker in progress.blockers
+    )
+    if topology.kubeadm and not progress.blockers:
+        problem = f"{stack.path.name} has `kubeadm` and `replaces`"
+        yield RemainingStep(
+            problem, f"remove them, then run `talos-stacks up --stack {stack.name}`, which changes no node"
+        )
+    finish = f"`talos-stacks kubeadm finish --stack {stack.name} --yes`"
+    if progress.leftovers.needs_token:
+        problem = "new nodes still join with kubeadm's bootstrap token"
+        if not progress.leftovers.has_token:
+            problem = "no new node can join: the bootstrap token in the machine configs is not in Kubernetes"
+        yield RemainingStep(problem, f"{finish} replaces it on all nodes")
+    if removable := list(progress.leftovers.removable):
+        yield RemainingStep(f"only kubeadm needs {', '.join(map(str, removable))}", f"{finish} deletes these")
+    if progress.leftovers.has_kube_proxy and not topology.network.kube_proxy:
+        problem = "kubeadm's kube-proxy keeps its version when Kubernetes is upgraded"
+        hint = "update its image yourself, or see docs/how-to/migrate-from-kubeadm.md#afterward"
+        yield RemainingStep(problem, hint, may_stay=True)
+    if progress.has_unencrypted_secrets:
+        yield RemainingStep("Secrets created before encryption at rest are not encrypted", f"{finish} rewrites them")
+    if progress.key is None:
+        problem = "some control planes encrypt Secrets, and others do not"
+        yield RemainingStep(
+            problem, f"`talos-stacks up --stack {stack.name}` resumes the rollout; do not remove the key again"
+        )
+    elif not progress.key:
+        hint = "see docs/how-to/migrate-from-kubeadm.md#enable-encryption-at-rest to enable it"
+        yield RemainingStep("Secrets are not encrypted at rest", hint, may_stay=True)
+
+
+def _credential_steps(
+    context: ClusterContext, progress: MigrationProgress, folders: Sequence[Path]
+) -> Iterator[RemainingStep]:
+    """Yield the credentials outside the cluster that still give access to it."""
+    assert context.state  # noqa: S101 - `finish` always reads the state
+    stack, imported = context.stack, context.stack.folder / (context.topology.secrets.import_from or "")
+    if imported.is_file():
+        yield RemainingStep(f"{imported} has the machine secrets in plaintext", "delete it; they are in the state")
+    for name in sorted({MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} & context.state.config.keys()):
+        yield RemainingStep(
+            f"{name} is still in the stack's config",
+            f"run `talos-stacks pulumi config rm {name} --stack {stack.name}`; it is in the state",
+        )
+    for path, problem in find_key_copies([stack.folder, imported, *folders], context.state.bundle):
+        yield RemainingStep(f"{path} is {problem}", "delete it, or move it to a secret store")
+    if progress.leftovers.has_kubeadm_ca:
+        hint = f"`talos-stacks rotate-ca kubernetes --stack {stack.name}` revokes them all"
+        if progress.leftovers.is_admin_conf_valid:
+            hint += f"; `kubectl delete clusterrolebinding {ADMINISTRATORS}` revokes only admin.conf"
+        problem = (
+            "copies of admin.conf and other certificates from kubeadm give access to the cluster until they expire"
+        )
+        yield RemainingStep(problem, hint, may_stay=True)

@@ -12,7 +12,7 @@ from talos_stacks.engine.stack_state import with_program_topology
 from talos_stacks.lifecycle.health.polling import Report
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
-from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.platforms.clients import pool_login
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import OpenRecord

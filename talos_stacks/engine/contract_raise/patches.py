@@ -8,11 +8,11 @@ from pathlib import Path
 from talos_stacks.engine.contract_raise.other_stacks import OtherStack
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.contracts.defaults import part_of
 from talos_stacks.machineconfig.contracts.file_edits import Edit, File
-from talos_stacks.machineconfig.contracts.manual import ManualStep
 from talos_stacks.machineconfig.contracts.meaning import Meaning
-from talos_stacks.machineconfig.contracts.parts import part_of
 from talos_stacks.machineconfig.contracts.patch_rewrite import (
+    ManualStep,
     Rewrite,
     RewriteOptions,
     as_plain,

@@ -23,12 +23,12 @@ from talos_stacks.engine.ports import port_forwards
 from talos_stacks.engine.ports.port_keeper import PortKeeper
 from talos_stacks.engine.stack import PulumiStack, parse_json
 from talos_stacks.findings import FindingsError, join_names
-from talos_stacks.lifecycle.node.routes import use_routes
+from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state import StateIndex
-from talos_stacks.state.host_outage import marked_vms
 from talos_stacks.state.own_program import cluster_urns, stored_topology
+from talos_stacks.state.proxmox import marked_vms
 from talos_stacks.topology import Topology, load
 
 _WITHOUT_TOPOLOGY = (

@@ -6,10 +6,9 @@ from collections.abc import Iterator
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.backend import pulumi_executable, run_in_project, secret_config
+from talos_stacks.engine.backend import explain_other_organization, pulumi_executable, run_in_project, secret_config
 from talos_stacks.engine.doctor.results import CheckTarget, failure, notice, passed
 from talos_stacks.engine.stack import PulumiStack, project_name
-from talos_stacks.engine.stack_errors import explain_other_organization
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding, Severity, plural

@@ -22,8 +22,8 @@ from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.losses import describe_erased_disks
 from talos_stacks.lifecycle.node.open_records import combine_per_node
-from talos_stacks.lifecycle.node.routes import use_routes
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.machineconfig.checks.cni import COMPARISONS, CiliumOnNode
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.cilium import CONFIG_MAP, CiliumSettings

@@ -18,7 +18,7 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from talos_stacks.core import tokens
-from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.core.console.terminal import write_message
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.ports import TALOS_API_PORT, PortForward
 from talos_stacks.engine.ports import port_leases

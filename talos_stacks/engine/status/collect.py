@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
@@ -10,8 +10,7 @@ from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import tokens
-from talos_stacks.engine.status import gateway
-from talos_stacks.engine.status.gateway import OpenPorts
+from talos_stacks.engine.ports import port_forwards
 from talos_stacks.lifecycle.health import cluster, etcd_maintenance
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
@@ -19,20 +18,71 @@ from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
 from talos_stacks.lifecycle.kubeadm_removal.machine import has_unfinished_removal
-from talos_stacks.lifecycle.manifests import unverified
+from talos_stacks.lifecycle.manifests import desired
 from talos_stacks.lifecycle.manifests.apply import describe_takeovers
 from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
+from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.platforms.proxmox.status import StaleVmReport, query_offline_hosts, query_stale_vms
 from talos_stacks.state import StateIndex
 from talos_stacks.state.report import OpenRecord
 from talos_stacks.state.update_records import NONE_CHANGED, ChangedNodes
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.port_forwards import check_forwards_open_to_all
 
 _STATUS_PROBE = WaitOptions(timeout=12, call_timeout=3, attempts=1)
 _CONCURRENCY = 100
+
+
+@dataclass(frozen=True)
+class OpenPorts:
+    """The time since which each node is exposed, by address. ``error`` is set if the gateway could not be queried."""
+
+    since: Mapping[str, str] = field(default_factory=dict)
+    error: str = ""
+
+
+async def query_open_ports(topology: Topology, secrets: Mapping[str, str], state: StateIndex | None) -> OpenPorts:
+    """Query the gateway with the cloud credentials in ``secrets``, at the URL in the state."""
+    if state is None:  # The stack file alone must not decide where the credentials go.
+        return OpenPorts()
+    try:
+        return OpenPorts(await port_forwards.open_since(topology, secrets, state))
+    except PortForwardError as error:
+        return OpenPorts(error=str(error))
+
+
+def findings(stack: str, topology: Topology, open_ports: OpenPorts, reports: Mapping[str, NodeReport]) -> Iterator[str]:
+    """Yield findings for exposed nodes, and for those that would accept a machine config from anyone."""
+    if open_ports.error:
+        yield f"cannot check whether nodes are open to the Internet: {open_ports.error}"
+    exposed = [node.name for node in topology.nodes if str(node.address) in open_ports.since]
+    hint = f"unless an update is running, close the ports with `talos-stacks recover --stack {stack}`"
+    if topology.platform.has_security_groups:  # They admit only the networks in the stack file.
+        if topology.platform.port_forward_mode is True:
+            exposed = [name for name in exposed if reports[name].maintenance]
+        if exposed:
+            yield f"the port forwards to {', '.join(exposed)} are open, although only an update needs them; {hint}"
+        return
+    is_permanent = topology.platform.port_forward_mode is True
+    if exposed and not (is_permanent and _limits_sources(topology)):
+        if is_permanent:
+            hint = "list the addresses that you connect from in firewall.talosApi, or close the ports"
+        yield f"open to the whole Internet since {min(open_ports.since.values())}: {', '.join(exposed)}; {hint}"
+    for name in exposed:
+        if reports[name].maintenance:
+            # The stack's firewall does not tell: the node may have booted before its user data had the rule.
+            risk = "accepts a machine config from anyone who finds its port"
+            if topology.firewall:
+                risk += ", unless it has booted with firewall.talosApi in its user data"
+            yield f"{name}: is in maintenance mode, and {risk}"
+
+
+def _limits_sources(topology: Topology) -> bool:
+    """Return whether the stack has a firewall that keeps most of the Internet from the Talos API."""
+    return topology.firewall is not None and not any(check_forwards_open_to_all(topology))
 
 
 @dataclass(frozen=True)
@@ -99,7 +149,7 @@ async def observe_cluster(
             etcd_maintenance.collect_report(client_pool, topology.members),
             _list_kubernetes_nodes(client_pool, topology),
             asyncio.gather(*map(query_node, topology.nodes)),
-            gateway.query_open_ports(topology, secrets, resources),
+            query_open_ports(topology, secrets, resources),
             query_stale_vms(resources or StateIndex()),
         )
         reports = dict(zip((node.name for node in topology.nodes), machines, strict=True))
@@ -174,7 +224,7 @@ async def _inspect(client_pool: ClientPool, topology: Topology, node: Node, repo
 
 async def _list_kubernetes_nodes(
     client_pool: ClientPool, topology: Topology
-) -> tuple[list[Heartbeat] | str | NoKubeconfig, unverified.Rollouts]:
+) -> tuple[list[Heartbeat] | str | NoKubeconfig, desired.Rollouts]:
     """Return the Nodes and their Leases from the endpoint, or why that failed, and the manifests' open entries."""
     last_error = ""
     control_planes = topology.members if client_pool.has_kubeadm_credentials else topology.controlplanes
@@ -194,7 +244,7 @@ async def _list_kubernetes_nodes(
             ) as client:
                 renewals = await nodes.last_heartbeats(client)
                 listed = [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]
-                return listed, await unverified.observe(client)
+                return listed, await desired.observe(client)
         except KubernetesError as error:
             return str(error), {}
     return NoKubeconfig(last_error), {}

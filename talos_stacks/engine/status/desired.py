@@ -22,7 +22,7 @@ from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.health.cluster import NodeReport
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
-from talos_stacks.lifecycle.node.config_markers import trial_end
+from talos_stacks.lifecycle.node.config_trial import trial_end
 from talos_stacks.lifecycle.updates.drift import NodeComparison
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig import Plan

@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.clients.kubernetes.addons import NOT_USABLE
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.engine.status import gateway
+from talos_stacks.engine.status import collect
 from talos_stacks.engine.status.collect import ClusterObservation
 from talos_stacks.engine.status.desired import APPLIED, DIFFERS, STAGED, TRIED, DesiredState
 from talos_stacks.findings import join_names
@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, CommunitySupport, community_support
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Node, Topology
 
@@ -121,7 +121,7 @@ class Status:
             *_version_findings(desired, observed),
             *_node_findings(topology, observed, unfinished),
             *observed.offline_hosts,
-            *gateway.findings(stack, topology, observed.open_ports, observed.machines),
+            *collect.findings(stack, topology, observed.open_ports, observed.machines),
             *observed.stale_vms.findings,
             *_row_findings([row for row in nodes if row["name"] not in unfinished], is_updating),
             *_record_findings(topology, observed, lambda: desired.state is not None and is_updating()),

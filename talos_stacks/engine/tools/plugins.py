@@ -19,7 +19,7 @@ from functools import cache
 from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
-from talos_stacks.core.console.wrapping import write_message
+from talos_stacks.core.console.terminal import write_message
 from talos_stacks.engine.flags import flag_names, parse_arguments, starts_plugins
 from talos_stacks.engine.launcher import NO_UPDATE_CHECK, Launch
 from talos_stacks.engine.locks import hold

@@ -12,7 +12,7 @@ from talos_stacks.lifecycle.address_move.spec import FAILED_MANUAL, MANUAL, Move
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
+from talos_stacks.lifecycle.node.config_trial import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.machineconfig.network_changes import has_static_address

@@ -38,8 +38,7 @@ from talos_stacks.lifecycle.health.lease import renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, wait, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node import config_trial
-from talos_stacks.lifecycle.node.config_markers import trial_end
-from talos_stacks.lifecycle.node.config_trial import ConfigTrial
+from talos_stacks.lifecycle.node.config_trial import ConfigTrial, trial_end
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, operation_context
 from talos_stacks.lifecycle.node.lease_gate import LeaseReader
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage

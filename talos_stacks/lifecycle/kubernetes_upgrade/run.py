@@ -47,13 +47,12 @@ from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_fa
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
-from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
+from talos_stacks.lifecycle.node.config_trial import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.health import resolved
-from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.order import RolloutOrder, TimeLimitReached
 from talos_stacks.lifecycle.rollout.soak import Soak
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.machineconfig.impact import effect_of_image

@@ -4,8 +4,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, ownership
-from talos_stacks.clients.kubernetes.dependents import find_claim_owners, find_contained_object
-from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
+from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference, find_claim_owners, find_contained_object
 from talos_stacks.clients.kubernetes.ownership import external_owner
 from talos_stacks.lifecycle.manifests.apply import describe_rejection
 from talos_stacks.lifecycle.manifests.spec import DATA_KINDS

@@ -10,7 +10,7 @@ from filelock import BaseFileLock, Timeout
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.locks import is_held, release_and_remove, shared_lock
-from talos_stacks.state.properties import MACHINE
+from talos_stacks.state.resource import MACHINE
 
 ARRIVAL_SECONDS = 2.0
 """How long a retirement waits for the others to arrive. Those of an earlier update never do."""

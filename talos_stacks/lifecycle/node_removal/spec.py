@@ -8,7 +8,7 @@ from typing import Any
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.inputs import UNKNOWN, check_inputs, wire
 from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, NodeTask
-from talos_stacks.state.properties import MACHINE
+from talos_stacks.state.resource import MACHINE
 
 REMOVED = "removed"
 """The ``etcd`` output of a running control plane that is no longer an etcd member."""

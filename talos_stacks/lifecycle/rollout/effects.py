@@ -23,7 +23,7 @@ from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.inspection.effects import GATED, SECURE_BOOT, Inspection, RunningNode, inspect_node
 from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.inspection.node_marks import CHANGING, Mark, MarkChanges, marks_in, record_of
-from talos_stacks.lifecycle.node.config_markers import is_on_trial
+from talos_stacks.lifecycle.node.config_trial import is_on_trial
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.rollout.health import GetCredentials

@@ -42,7 +42,7 @@ from talos_stacks.lifecycle.health.polling import (
 from talos_stacks.lifecycle.health.pull_retry import retrying_pulls
 from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.node.config_markers import wait_for_configs
+from talos_stacks.lifecycle.node.config_trial import wait_for_configs
 from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.plan import describe_choices

@@ -19,7 +19,7 @@ from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, QUICK_PROBE, WaitOptions, all_of, label, not_ready, wait
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.manifests.run import wait_for_entries
-from talos_stacks.lifecycle.node.config_markers import is_on_trial
+from talos_stacks.lifecycle.node.config_trial import is_on_trial
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, poll_api
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.open_records import (

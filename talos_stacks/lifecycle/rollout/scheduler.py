@@ -12,9 +12,8 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.core import progress
 from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.health.polling import all_of
-from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.health import HEAD_START, HealthProbe, HealthSurvey
-from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.order import RolloutOrder, TimeLimitReached
 from talos_stacks.topology import Node, Topology
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.health.conditions import WORKER, control_plane_check
 from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, poll_until, wait
 from talos_stacks.lifecycle.health.propagation import SETTLE
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.node.config_markers import ON_TRIAL, is_on_trial
+from talos_stacks.lifecycle.node.config_trial import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.steps import Pairs

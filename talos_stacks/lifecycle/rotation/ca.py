@@ -19,7 +19,7 @@ from talos_stacks.lifecycle.rotation.pod_restart import PodRestart
 from talos_stacks.lifecycle.rotation.steps import CaHistory, CaKind, Pairs, RotationStep, apply_step, with_token
 from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.machinery.secrets import KeyPair, encode_pem
-from talos_stacks.state.properties import TOKEN
+from talos_stacks.state.resource import TOKEN
 
 
 @dataclass(frozen=True, repr=False)

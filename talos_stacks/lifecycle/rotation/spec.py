@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.lifecycle.inputs import UNKNOWN
-from talos_stacks.state.properties import CA_KINDS, KINDS, TOKEN
+from talos_stacks.state.resource import CA_KINDS, KINDS, TOKEN
 
 ALREADY_ROTATED = "alreadyRotated"
 """The input that is true if the first secrets already result from the counted rotations."""

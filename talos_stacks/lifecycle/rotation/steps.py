@@ -25,7 +25,7 @@ from talos_stacks.machinery.pki import (
     new_token,
 )
 from talos_stacks.machinery.secrets import KeyPair
-from talos_stacks.state.properties import CA_KINDS, TOKEN
+from talos_stacks.state.resource import CA_KINDS, TOKEN
 
 Pairs = tuple[KeyPair, ...]
 """The CAs of one kind, oldest first."""

@@ -6,8 +6,7 @@ from http import HTTPStatus
 from typing import Any, TypeVar
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
-from talos_stacks.clients.kubernetes.dependents import find_contained_object
-from talos_stacks.clients.kubernetes.objects import Object, Objects
+from talos_stacks.clients.kubernetes.objects import Object, Objects, find_contained_object
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError

@@ -8,7 +8,7 @@ from functools import cached_property
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos.machine_config import images
 from talos_stacks.lifecycle.inspection.node_marks import MarkChanges, marks_in
-from talos_stacks.lifecycle.node.config_markers import MARK, trial_end
+from talos_stacks.lifecycle.node.config_trial import MARK, trial_end
 from talos_stacks.lifecycle.rollout.changes import ImageChange, TalosUpgrade, image_changes
 from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images

@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.schematic import installed_release, installed_sc
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, image_version, read_contract
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.state.differences import ClusterDifference
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from talos_stacks.topology import Node, Topology
 
 

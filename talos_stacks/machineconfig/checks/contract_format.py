@@ -9,7 +9,7 @@ from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Finding, Path, format_path, join_names
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
-from talos_stacks.machineconfig.contracts.parts import kept_kinds, part_of
+from talos_stacks.machineconfig.contracts.defaults import kept_kinds, part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, is_imported_patch
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY, LINK_KINDS

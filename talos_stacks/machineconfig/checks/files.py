@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.components import COMPONENTS
-from talos_stacks.machineconfig.contracts.parts import part_of
+from talos_stacks.machineconfig.contracts.defaults import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
 from talos_stacks.machineconfig.version_changes.conditions import MOUNTED_KINDS

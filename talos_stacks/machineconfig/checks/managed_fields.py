@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact,
 from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD, has_wide_waiver
-from talos_stacks.machineconfig.contracts.parts import part_of
+from talos_stacks.machineconfig.contracts.defaults import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.model import Entry, deletes_document

@@ -6,8 +6,8 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.contracts.arguments import jwt_authenticators
 from talos_stacks.machineconfig.contracts.conversion import convert
-from talos_stacks.machineconfig.contracts.manual import WIPE, ManualStep, manual_steps
 from talos_stacks.machineconfig.contracts.meaning import in_documents, with_hostname_document, with_implied_fields
+from talos_stacks.machineconfig.contracts.patch_rewrite import WIPE, ManualStep, manual_steps
 from talos_stacks.machineconfig.impact import IMAGES
 from talos_stacks.machineconfig.link_settings import INTERFACES, link_settings
 from talos_stacks.machineconfig.paths import MAIN, Documents, locate_field

@@ -15,8 +15,8 @@ from typing import Any
 from talos_stacks.findings import Path as ConfigPath
 from talos_stacks.machineconfig import Patch, Plan
 from talos_stacks.machineconfig.built_in import is_built_in_path
-from talos_stacks.machineconfig.contracts.manual import ManualStep
 from talos_stacks.machineconfig.contracts.patch_rewrite import (
+    ManualStep,
     RewriteOptions,
     as_plain,
     as_template,

@@ -9,8 +9,7 @@ from talos_stacks.clients.proxmox_vm import observe_vm
 from talos_stacks.findings import join_names
 from talos_stacks.platforms.proxmox.guests import NO_CLIENT, Guest, VmIdentity, provider_client, proxmox_vms
 from talos_stacks.state import StateIndex
-from talos_stacks.state.host_outage import MANUAL, stale_vms
-from talos_stacks.state.proxmox import stale_uuids
+from talos_stacks.state.proxmox import MANUAL, stale_uuids, stale_vms
 
 _TIMEOUT_SECONDS = 10.0
 """The API's endpoint may be on the host that is down, and `status` must not wait long for it."""

@@ -14,9 +14,9 @@ from urllib.parse import parse_qs, urlsplit
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
+from talos_stacks.simulator.fake_providers.scaleway.cloud import TYPES, find_type
 from talos_stacks.simulator.fake_providers.scaleway.resource import derived_uuid, uuid_of
 from talos_stacks.simulator.fake_providers.scaleway.server import describe_disks
-from talos_stacks.simulator.fake_providers.scaleway.server_types import TYPES, find_type
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.machine import wiring

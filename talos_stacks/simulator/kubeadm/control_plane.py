@@ -14,7 +14,7 @@ import yaml
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import settings
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.environment import PoweredMachine
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
@@ -162,7 +162,7 @@ class StackedEtcd:
                 await asyncio.gather(*tasks, return_exceptions=True)
             await self._detect_removed_members(EtcdClient([*self._member_hosts.values()], self._http))
             self._mark_down("stopped")
-            await clock.sleep(durations.RETRY, at_least=1.0)
+            await clock.sleep(settings.RETRY, at_least=1.0)
 
     async def kill(self) -> None:
         """Kill the process, as in a power loss."""

@@ -24,10 +24,10 @@ from talos_stacks.clients.talos.channel import NoDetails
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations, system_disk
+from talos_stacks.simulator.machine import system_disk
 from talos_stacks.simulator.machine.context import BootContext, can_reach
 from talos_stacks.simulator.machine.pki import CertKeyPair, client_context, new_ca, server_context
-from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.settings import NETWORK, RETRY, Settings
 from talos_stacks.simulator.machine.views import NodeView
 from talos_stacks.simulator.machine.wiring import Wiring
 from talos_stacks.simulator.networking.namespace import can_listen
@@ -102,7 +102,7 @@ async def _configured_identity(session: BootContext) -> Identity:
         client = settings.os_ca.issue(session.hostname, [CLIENT_AUTH], organization=IMPERSONATOR)
         return Identity(_server_context(session, pair), client_context(settings.accepted_cas, client, h2=True))
     while (signed := _request_from_trustd(session)) is None:
-        await session.clock.sleep(durations.RETRY, at_least=0.1)
+        await session.clock.sleep(RETRY, at_least=0.1)
     return Identity(_server_context(session, signed))
 
 
@@ -400,7 +400,7 @@ class ApiPort:
 
     async def follow_network(self) -> None:
         """Lose, regain or move the port after a live change. A firewall leaves established connections alone."""
-        await self._session.clock.sleep(durations.NETWORK)
+        await self._session.clock.sleep(NETWORK)
         async with self._lock:
             before, addresses = self.lockout, self._session.addresses
             if not self._opened_on or (self._check_wiring() == before and addresses == self._opened_on):
@@ -465,5 +465,5 @@ class ApiPort:
                 return await listener.open()
             except OSError as error:
                 session.record(JournalEvent.UNREACHABLE, address=listener.addresses[0], why=str(error.strerror))
-                await session.clock.sleep(durations.RETRY, at_least=0.5)
+                await session.clock.sleep(RETRY, at_least=0.5)
         return None

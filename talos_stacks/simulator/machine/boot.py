@@ -6,7 +6,7 @@ from collections.abc import Callable
 from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as Status
 from talos_stacks.simulator.journal import Erasure, JournalEvent
-from talos_stacks.simulator.machine import drain, durations, partitions, pulls, releases, system_disk
+from talos_stacks.simulator.machine import drain, partitions, pulls, releases, settings, system_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
 from talos_stacks.simulator.machine.configuration import parse_error
 from talos_stacks.simulator.machine.context import BootContext
@@ -47,7 +47,7 @@ async def _install(session: BootSession, image: str, version: str, grub_argument
     if not releases.can_upgrade(session.entry.version, version):
         _log_error(log, f"pre-flight checks failed: host version {session.entry.version} is too far from {version}")
         return _exit_code(version, ENVIRONMENT)
-    await session.clock.sleep(durations.UPGRADE)
+    await session.clock.sleep(settings.UPGRADE)
     if machine.fault("full-disk"):
         _log_error(log, "error writing the boot assets: no space left on device")
         return _exit_code(version, IO)
@@ -96,7 +96,7 @@ async def _install_unattended(session: BootSession) -> None:
             return
         if status.error != recorded:
             session.record(JournalEvent.INSTALL_FAILED, why=(recorded := status.error))
-        await session.clock.sleep(durations.INSTALL_RETRY)
+        await session.clock.sleep(settings.INSTALL_RETRY)
 
 
 async def _run_installer(session: BootSession, disk: Disk | None) -> str:
@@ -104,14 +104,14 @@ async def _run_installer(session: BootSession, disk: Disk | None) -> str:
     machine = session.machine
     image = session.settings.installer
     if not disk:
-        await session.clock.sleep(durations.INSTALL)
+        await session.clock.sleep(settings.INSTALL)
         return f"lstat {section(session.settings.machine.get('install')).get('disk')}: no such file or directory"
     session.kernel_log.write(f'[talos] pulling "{image}"')
     try:
         await pulls.pull_with_retries(session, image)
     except pulls.PullError as error:
         return str(error)
-    await session.clock.sleep(durations.INSTALL)
+    await session.clock.sleep(settings.INSTALL)
     if disk.readonly or disk.cdrom:
         return f"open {disk.name}: read-only file system"
     if machine.fault("full-disk"):
@@ -167,7 +167,7 @@ async def boot(session: BootSession) -> None:
     if error := parse_error(session.text or "", session.entry.version):
         return await session.fail_sequence(f"the configuration on the disk cannot be read: {error}")
     if disk.unproven and session.fault("rolls-back"):
-        await session.clock.sleep(durations.RETRY)
+        await session.clock.sleep(settings.RETRY)
         return await session.fail_sequence("a fault of the lab: this version does not boot")
     await session.clock.wait_until(lambda: session.volumes.can_boot)
     await _start_services(session)
@@ -190,7 +190,7 @@ async def _install_staged(session: BootSession, image: str) -> None:
 async def _start_services(session: BootSession) -> None:
     session.running = True
     session.record(JournalEvent.RUNNING, hostname=session.hostname, role=session.settings.role)
-    await session.clock.sleep(durations.CRI)
+    await session.clock.sleep(settings.CRI)
     session.cri = True
     session.spawn(ImageCollector(session).run())
     if session.settings.is_control_plane:

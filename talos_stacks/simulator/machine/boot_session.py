@@ -13,7 +13,7 @@ from grpclib.const import Handler
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
 from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec, UnattendedInstallStatusSpec
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine import durations, sequences, system_disk
+from talos_stacks.simulator.machine import sequences, system_disk
 from talos_stacks.simulator.machine.apid import ApiPort
 from talos_stacks.simulator.machine.configuration import ConfigRejectedError, parse_config, validate_config
 from talos_stacks.simulator.machine.context import BootContext, ControllerLog, KernelLog, Routing
@@ -38,7 +38,7 @@ from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.services.etcd import Etcd
 from talos_stacks.simulator.machine.services.kubelet import Kubelet, apply_node, node_spec
 from talos_stacks.simulator.machine.services.vip import VipElection
-from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.settings import FATAL, RETRY, STOP, Settings
 from talos_stacks.simulator.machine.views import Container, NodeView, Reports
 from talos_stacks.simulator.machine.volume_manager import VolumeManager
 from talos_stacks.simulator.machine.wiring import primary_address
@@ -280,7 +280,7 @@ class BootSession:
         """Enter a machine stage, and stay there while the ``hangs`` fault names it."""
         self.stage = stage
         while self.fault_value("hangs", "stage") == MachineStage.Value(stage.upper()):
-            await self.clock.sleep(durations.RETRY, at_least=0.1)
+            await self.clock.sleep(RETRY, at_least=0.1)
 
     async def fail_sequence(self, reason: str, actor: str = "") -> None:
         """Fail the running sequence and reboot. An unconfirmed version is rolled back to the previous one."""
@@ -289,7 +289,7 @@ class BootSession:
         if self.machine.disk.unproven and (previous := self.machine.disk.roll_back()):
             self.machine.disk.unproven = False
             self.record(JournalEvent.TURNED_BACK, to=previous.version)
-        await self.clock.sleep(durations.FATAL)
+        await self.clock.sleep(FATAL)
         self.end(POWER_CYCLE, actor)
 
     async def stop_pods(self) -> None:
@@ -302,7 +302,7 @@ class BootSession:
     async def stop_services(self) -> None:
         """Stop the services in Talos's order. The Talos API keeps serving."""
         await self.stop_pods()
-        await self.clock.sleep(durations.STOP)
+        await self.clock.sleep(STOP)
         self.running = self.cri = False
         self._cancel_services()
         if self.etcd:

@@ -9,7 +9,7 @@ from typing import Any, Protocol, Unpack
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine import durations, releases
+from talos_stacks.simulator.machine import releases, settings
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.environment import Simulation
 from talos_stacks.simulator.machine.machine_state import MachineState
@@ -156,7 +156,7 @@ class Routing:
 
     async def follow_network(self) -> None:
         """Load the routes of a live change, as late as Talos does."""
-        await self._session.clock.sleep(durations.NETWORK)
+        await self._session.clock.sleep(settings.NETWORK)
         self.load()
 
     def can_send_to(self, address: str) -> bool:

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from talos_stacks.simulator.journal import Erasure, JournalEvent
-from talos_stacks.simulator.machine import boot, durations, system_disk
+from talos_stacks.simulator.machine import boot, system_disk
 from talos_stacks.simulator.machine.api.dispatch import serve
 from talos_stacks.simulator.machine.api.handlers import HANDLERS
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -17,7 +17,7 @@ from talos_stacks.simulator.machine.environment import DetachedVolume, Simulatio
 from talos_stacks.simulator.machine.hardware import Disk, Hardware, free_disk_name
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.sequences import POWER_CYCLE, REBOOT, SHUTDOWN
-from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.settings import BOOT, FIRMWARE, POWER_OFF, Settings
 from talos_stacks.simulator.machine.system_disk import BootEntry
 from talos_stacks.simulator.networking.namespace import without_route
 
@@ -151,12 +151,12 @@ class SimulatedMachine(MachineState):
                 await self._halt()
             outcome = await self._run_session()
             if outcome == SHUTDOWN:
-                await self.simulation.clock.sleep(durations.POWER_OFF)
+                await self.simulation.clock.sleep(POWER_OFF)
                 self.stage = "off"
                 return self.record(JournalEvent.POWER_OFF, why="shut down")
             self.record(JournalEvent.REBOOT, mode="kexec" if outcome == REBOOT else outcome)
             await self._wait_while_hung(after_kexec=outcome == REBOOT)
-            await self.simulation.clock.sleep(durations.FIRMWARE)
+            await self.simulation.clock.sleep(FIRMWARE)
 
     async def _boot(self) -> None:
         self.stage = "booting"
@@ -167,7 +167,7 @@ class SimulatedMachine(MachineState):
         # As in a VM of Proxmox VE, nothing answers ARP until Talos has configured the network.
         is_silent = self.hardware.preinstalled and self.simulation.is_isolated
         with without_route(self.hardware.address) if is_silent else nullcontext():
-            await self.simulation.clock.sleep(durations.BOOT + self.fault_value("reboot-late", "seconds"))
+            await self.simulation.clock.sleep(BOOT + self.fault_value("reboot-late", "seconds"))
         self.record(JournalEvent.BOOT, version=self.version)
 
     def _swap_disk_names(self) -> None:

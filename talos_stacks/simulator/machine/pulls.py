@@ -9,7 +9,7 @@ from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, OLDEST_TALOS, SUPPORT
 from talos_stacks.machinery.releases.versions import Contract, ImageRef
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations, releases
+from talos_stacks.simulator.machine import releases, settings
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import section
 
@@ -36,7 +36,7 @@ def etcd_image(session: BootContext) -> str:
 async def pull_once(session: BootContext, image: str) -> None:
     """Make one attempt. Raises PullError."""
     error = _request_error(session, image)
-    await session.clock.sleep(durations.DIAL_TIMEOUT if _TIMEOUT in error else 0 if error else durations.PULL)
+    await session.clock.sleep(settings.DIAL_TIMEOUT if _TIMEOUT in error else 0 if error else settings.PULL)
     if error:
         error = f"failed to do request: {error}"
         fields = f"error={error} host={_registry(image)} image={image} method=HEAD"

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec as Status
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import settings
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.hardware import DATA_DISKS, Disk
 from talos_stacks.simulator.machine.machine_state import MachineState
@@ -124,13 +124,13 @@ class VolumeManager:
             self._task = self._session.spawn(self._run())
 
     async def _run(self) -> None:
-        delay = durations.VOLUME
+        delay = settings.VOLUME
         while not all(map(self._is_ready, self._volumes)):
             await self._session.clock.sleep(delay)
             if self._session.ended_with.done():  # a reset may have wiped the disks
                 return
             self._advance(self._volumes)
-            delay = durations.VOLUME_RETRY
+            delay = settings.VOLUME_RETRY
 
     def _is_ready(self, volume: Volume) -> bool:
         return volume.id in self.statuses and self.statuses[volume.id].phase == Status.READY

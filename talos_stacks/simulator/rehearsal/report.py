@@ -10,9 +10,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.output.plan_text import format_erasures
-from talos_stacks.core.console.terminal import colorize, format_table, printable
-from talos_stacks.core.console.wrapping import keep_whole, wrap
+from talos_stacks.cli.output.reports import format_erasures
+from talos_stacks.core.console.terminal import colorize, format_table, keep_whole, printable, wrap
 from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.findings import join_names, plural

@@ -2,7 +2,7 @@
 
 import pytest
 
-from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.proxmox import HostOutage
 from talos_stacks.state.report import ProgramReport
 from tests.cli.destroy.support import CLUSTER, DESTROY
 from tests.cli.updates import Keyboard

@@ -10,7 +10,7 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import stack_state
 from talos_stacks.engine.configs.rendered_configs import prepare
-from talos_stacks.engine.doctor import bare_metal
+from talos_stacks.engine.doctor import platform
 from talos_stacks.engine.stack_file import read
 from talos_stacks.findings import Severity
 from talos_stacks.lifecycle.inspection.fit import check_fit
@@ -121,7 +121,7 @@ async def test_doctor_finds_a_machine_that_differs_from_its_record(lab, run, tmp
     assert (await asyncio.to_thread(run, "discover", "--write"))[0] == 0
     inventory = tmp_path / "hardware/office.json"
     inventory.write_text(inventory.read_text().replace("S1", "S2"))
-    monkeypatch.setattr(bare_metal, "_new_nodes", lambda _: {"cp"})
+    monkeypatch.setattr(platform, "_new_nodes", lambda _: {"cp"})
     subject = SimpleNamespace(prepared=prepare(read("office", tmp_path), None))
-    (diagnosis,) = await asyncio.to_thread(list, bare_metal.check_hardware(subject))
+    (diagnosis,) = await asyncio.to_thread(list, platform.check_hardware(subject))
     assert diagnosis.severity == Severity.ERROR and 'the serial number is "S1", not "S2"' in str(diagnosis)

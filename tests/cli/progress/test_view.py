@@ -20,7 +20,7 @@ from talos_stacks.cli.output.progress.rows import Progress, Row
 from talos_stacks.cli.output.progress.view import PlainDisplay
 from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
-from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.console.terminal import wrap
 from talos_stacks.core.progress import activity, importing, still_waiting
 from talos_stacks.core.secrets.masking import add_secrets
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind

@@ -6,8 +6,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError, ownership
 from talos_stacks.clients.kubernetes.client import Cause
-from talos_stacks.clients.kubernetes.dependents import find_contained_object
-from talos_stacks.clients.kubernetes.objects import Objects, Reference
+from talos_stacks.clients.kubernetes.objects import Objects, Reference, find_contained_object
 from tests.clients.kubernetes.store import Json, Store
 
 INVENTORY = f"/api/v1/namespaces/kube-system/configmaps/{ownership.TALOS_INVENTORY}"

@@ -1,6 +1,6 @@
 """A small cluster in each form of the machine config."""
 
-from talos_stacks.machineconfig.contracts.parts import PARTS
+from talos_stacks.machineconfig.contracts.defaults import PARTS
 from tests import versions
 
 KEPT_PARTS = [part.name for part in PARTS]

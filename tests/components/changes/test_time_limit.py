@@ -6,7 +6,7 @@ from talos_stacks.components.changes.operations import effective_deadline
 
 from talos_stacks.core.internal_variables import DEADLINE
 from talos_stacks.engine.invocation import Invocation
-from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
+from talos_stacks.lifecycle.rollout.order import STOP_AFTER, Deadline
 from tests.components.changes.support import change_of, edit_node, network, unchanged
 from tests.components.mocked import requests
 from tests.examples import lab_cluster

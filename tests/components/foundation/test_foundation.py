@@ -7,7 +7,7 @@ from typing import Any
 import pulumi
 import pytest
 from talos_stacks.components.stack import assemble
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from tests.components.mocked import Request, plain, registered, requests, run_program
 from tests.components.scaleway import SECRETS, of_kind, outputs

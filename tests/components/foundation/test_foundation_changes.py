@@ -7,7 +7,7 @@ from functools import cache
 import httpx
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES

@@ -12,8 +12,7 @@ from unittest.mock import AsyncMock, patch
 import pulumi
 from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.nodes.machine_reports import MachineReport
-from talos_stacks.components.state.migrations import remove_disk_gaps
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader, remove_disk_gaps
 
 from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.lifecycle.node import direct_route

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pulumi
 import pytest
 from talos_stacks.components.nodes.guards import ErasureGuard
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import CONFIRMED_ERASURES

@@ -5,7 +5,7 @@ from unittest.mock import patch
 import pytest
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.nodes import check_retiring_nodes
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.deployed import DeployedState

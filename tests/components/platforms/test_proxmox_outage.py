@@ -17,7 +17,7 @@ from talos_stacks.core.internal_variables import CHECK_DELETION, CONFIRMED_INPUT
 from talos_stacks.simulator.fake_providers.proxmoxve import power
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.state import StateIndex
-from talos_stacks.state.host_outage import HostOutage, mark, marked_vms, unmark
+from talos_stacks.state.proxmox import HostOutage, mark, marked_vms, unmark
 from tests.components.platforms import proxmox as support
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.engine import Step

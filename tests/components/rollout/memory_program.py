@@ -12,7 +12,7 @@ from talos_stacks.components.update.unfinished_update import StoredUpdate
 from talos_stacks.clients.kubernetes import DrainError, KubernetesError
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
+from talos_stacks.lifecycle.rollout.order import TimeLimitReached
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 

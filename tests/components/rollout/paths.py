@@ -22,7 +22,7 @@ from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.schematic import installed_schematic
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
-from talos_stacks.state.inputs import reboot_causes
+from talos_stacks.state.machine_changes import reboot_causes
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.checkout import ROOT
 from tests.documents import document

@@ -16,7 +16,7 @@ from talos_stacks.lifecycle.node.lease_gate import LeaseGate
 from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.rollout.deadline import Deadline
+from talos_stacks.lifecycle.rollout.order import Deadline
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.components.rollout.paths import PATHS, TAKE_A_NODE_DOWN, WRITE_A_CONFIG, Cluster, Update

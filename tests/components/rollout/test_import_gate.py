@@ -8,7 +8,7 @@ from talos_stacks.components.rollout.import_gate import ImportGate
 
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.migration.lost_state import as_import
+from talos_stacks.migration.secrets_source import as_import
 from talos_stacks.state.deployed import DeployedState
 from tests.components.mocked import requests
 from tests.components.rollout.memory_stack import NEEDS_REBOOT, config_of

@@ -11,7 +11,7 @@ from talos_stacks.components.rollout.effect_gate import EffectGate
 from talos_stacks.clients.talos import Client, Code, NotReady, TalosError
 from talos_stacks.lifecycle.inspection.effects import GATED, Inspection
 from talos_stacks.lifecycle.inspection.fault import Fault
-from talos_stacks.lifecycle.node.config_markers import MARK
+from talos_stacks.lifecycle.node.config_trial import MARK
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from tests.components.rollout.support import WORKERS, lab_topology
 

@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.components.update.checks import require_rotatable_nodes
 
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
-from talos_stacks.state.properties import KINDS
+from talos_stacks.state.resource import KINDS
 from tests.components.rollout.memory_stack import NEEDS_REBOOT, config_of
 
 pytestmark = pytest.mark.slow

@@ -11,8 +11,7 @@ from talos_stacks.clients.talos import ApplyMode, Code, NotReady
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON
-from talos_stacks.lifecycle.node.config_markers import MARK
-from talos_stacks.lifecycle.node.config_trial import SETTLE
+from talos_stacks.lifecycle.node.config_trial import MARK, SETTLE
 from talos_stacks.state.deployed import InstalledTalos
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT, config_of
 from tests.documents import document

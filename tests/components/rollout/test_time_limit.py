@@ -12,8 +12,8 @@ from talos_stacks.components.rollout.hooks import Rollout
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
-from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
+from talos_stacks.lifecycle.rollout.order import TimeLimitReached
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange, RolloutStopped
 from talos_stacks.state.deployed import AppliedConfig, DeployedState

@@ -14,7 +14,7 @@ from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.state import SIGNATURE_KEY
-from talos_stacks.state.properties import CA_KINDS
+from talos_stacks.state.resource import CA_KINDS
 from tests.components.mocked import run_program
 from tests.e2e.support.small import small_cluster
 from tests.state.replacement import UNFINISHED

@@ -3,9 +3,9 @@
 import pulumi
 import pytest
 from talos_stacks.components.state.guards import require_refresh_after_failure
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
-from talos_stacks.state.host_outage import MANUAL, HostOutage
+from talos_stacks.state.proxmox import MANUAL, HostOutage
 from tests.components.mocked import requests
 from tests.components.platforms.sites import SECRETS
 from tests.examples import lab_cluster

@@ -2,7 +2,7 @@
 
 import pulumi
 import pytest
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.core import tokens
 

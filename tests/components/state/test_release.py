@@ -7,7 +7,7 @@ import pulumi
 import pytest
 from pulumi.runtime import rpc
 from talos_stacks.components.inputs import project_folder
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.machinery.releases.versions import read_contract

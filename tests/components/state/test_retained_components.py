@@ -2,8 +2,7 @@
 
 from unittest.mock import patch
 
-from talos_stacks.components.state.migrations import BARE_METAL_NODE, MACHINE_CONFIG
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import BARE_METAL_NODE, MACHINE_CONFIG, StateReader
 
 from tests.components.mocked import requests
 from tests.components.stored_state import reading

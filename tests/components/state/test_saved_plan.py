@@ -7,7 +7,7 @@ import pulumi
 import pytest
 from talos_stacks.components.foundation.changes import with_protection
 from talos_stacks.components.state.guards import is_allowed_by_plan, planned_release, reject_used_plan
-from talos_stacks.components.state.previous import StateReader
+from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import Invocation

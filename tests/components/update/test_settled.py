@@ -16,12 +16,12 @@ from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.effects import Effect
 from talos_stacks.lifecycle.inspection.fault import Fault
-from talos_stacks.lifecycle.manifests import unverified
+from talos_stacks.lifecycle.manifests import desired
 from talos_stacks.lifecycle.node.annotations import COMMAND, CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.updates.settled import is_settled
 from talos_stacks.project import DATA
 from talos_stacks.state import StateIndex
-from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.proxmox import HostOutage
 from talos_stacks.state.report import start_report
 from talos_stacks.state.update_records import FINISHED, BegunUpdate, Targets
 from tests.lifecycle.updates.unfinished import AUTHORITY, PLAN, STATE, TARGET, WORKER
@@ -52,7 +52,7 @@ def annotated(key):
 
 def open_manifest_entry(run):
     workload = Reference("Deployment", "default", "shop", "apps")
-    run.monkeypatch.setattr(unverified, "observe", AsyncMock(return_value={workload: None}))
+    run.monkeypatch.setattr(desired, "observe", AsyncMock(return_value={workload: None}))
 
 
 REASONS = {

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from talos_stacks.simulator.fake_providers.scaleway.server_types import TYPES
+from talos_stacks.simulator.fake_providers.scaleway.cloud import TYPES
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.sites import Site
 from tests.contract.scaleway.recordings import GATEWAY_NETWORKS, IMAGE, NIC, PAT_RULE, find

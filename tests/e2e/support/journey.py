@@ -7,8 +7,7 @@ import sys
 from typing import Any
 
 from talos_stacks.engine.stack_file import read
-from talos_stacks.machineconfig.contracts.meaning import meaning
-from talos_stacks.machineconfig.contracts.proof import find_differences
+from talos_stacks.machineconfig.contracts.meaning import find_differences, meaning
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.run import Run

@@ -13,8 +13,8 @@ from talos_stacks.engine.saved_plans import require_saved, save_erasures
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state import StateIndex
 from talos_stacks.state.erasures import erasure_key
-from talos_stacks.state.host_outage import HostOutage
 from talos_stacks.state.machine_changes import Disk, MachineChange, ReportedVm
+from talos_stacks.state.proxmox import HostOutage
 from talos_stacks.state.report import ProgramReport
 from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import step

@@ -1,6 +1,6 @@
 """Generated passwords meet Scaleway's requirements."""
 
-from talos_stacks.engine.plugin.resources.platform import new_password
+from talos_stacks.engine.plugin.resources.cluster import new_password
 
 
 def test_passwords_are_unique_and_have_every_character_class() -> None:

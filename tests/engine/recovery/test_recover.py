@@ -13,12 +13,12 @@ import pytest
 
 from talos_stacks.core.errors import CliError, OperationError, PulumiError
 from talos_stacks.engine import backend, lock_holders, recovery, state_store, statefiles, updates
+from talos_stacks.engine.backend import explain_error
 from talos_stacks.engine.pending_operations import OrphanError, clean_up_operation
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.processes import User, current_user
 from talos_stacks.engine.recovery import run
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.engine.state_store import newest_backups
 from talos_stacks.platforms.scaleway import orphans
 from tests.docs.outputs import assert_documented

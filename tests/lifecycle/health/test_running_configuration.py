@@ -13,7 +13,7 @@ from talos_stacks.lifecycle.health import kubelet, vip
 from talos_stacks.lifecycle.health.conditions import BOOTED, KUBERNETES
 from talos_stacks.lifecycle.health.propagation import is_pending
 from talos_stacks.machinery.pki import new_token
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import settings
 from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
 from tests.clients.talos.polls import WAIT_OPTIONS, Node
 from tests.documents import document
@@ -211,7 +211,7 @@ async def test_simulated_kubelet_polls_no_sooner_than_the_recorded_one():
         (datetime.strptime(end, "%X") - datetime.strptime(start, "%X")).seconds
         for start, end in zip(applied, stopped, strict=True)
     ]
-    assert max(delays) <= durations.STATIC_POD_POLL
+    assert max(delays) <= settings.STATIC_POD_POLL
 
 
 class Log:

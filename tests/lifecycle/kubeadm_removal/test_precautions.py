@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
-from talos_stacks.state.properties import BACK
+from talos_stacks.state.resource import BACK
 from tests.lifecycle.kubeadm_removal.migration import Migration, serve_tokens
 from tests.lifecycle.kubeadm_removal.support import kube_vip_pod
 from tests.memory_cluster.errors import HttpError, LostConnectionError

@@ -18,10 +18,9 @@ from talos_stacks.engine.plugin import refresh
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.kubernetes_upgrade.pause import request_pause
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
-from talos_stacks.lifecycle.node.config_markers import mark_as_tried
+from talos_stacks.lifecycle.node.config_trial import mark_as_tried
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.rollout.deadline import TimeLimitReached
-from talos_stacks.lifecycle.rollout.order import RolloutOrder
+from talos_stacks.lifecycle.rollout.order import RolloutOrder, TimeLimitReached
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.machinery.releases.compatibility import DEFAULT_KUBERNETES
 from talos_stacks.state.differences import Group

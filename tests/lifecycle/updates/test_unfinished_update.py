@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node import kubernetes_node
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, Marker, Phase
-from talos_stacks.lifecycle.node.config_markers import MARK, mark_as_tried
+from talos_stacks.lifecycle.node.config_trial import MARK, mark_as_tried
 from talos_stacks.lifecycle.node.open_records import nodes_by_address
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.updates import catch_up as module

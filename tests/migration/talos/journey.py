@@ -8,7 +8,7 @@ from typing import Any
 
 import yaml
 
-from talos_stacks.cli.commands.raise_contract.report import report_text
+from talos_stacks.cli.commands.raise_contract import report_text
 from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machinery.releases.versions import Version, parse_tag

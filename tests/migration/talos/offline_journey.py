@@ -14,8 +14,7 @@ from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.contracts.file_edits import write
-from talos_stacks.machineconfig.contracts.meaning import meaning
-from talos_stacks.machineconfig.contracts.proof import find_differences
+from talos_stacks.machineconfig.contracts.meaning import find_differences, meaning
 from talos_stacks.machineconfig.diff import compare, normalize_configs
 from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets

@@ -7,13 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.commands.raise_contract.report import report_text
+from talos_stacks.cli.commands.raise_contract import report_text
 from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.contracts.file_edits import write
-from talos_stacks.machineconfig.contracts.meaning import meaning
-from talos_stacks.machineconfig.contracts.proof import find_differences
+from talos_stacks.machineconfig.contracts.meaning import find_differences, meaning
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.releases.versions import Contract

@@ -19,7 +19,7 @@ from talos_stacks.clients.talos.machine_config import KUBELET, with_image
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
-from talos_stacks.lifecycle.node.config_markers import MARK
+from talos_stacks.lifecycle.node.config_trial import MARK
 from talos_stacks.lifecycle.updates.update_record import UpdateRecord
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state.update_records import BegunUpdate

@@ -2,9 +2,11 @@
 
 import json
 import os
+import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import click
@@ -20,7 +22,6 @@ from talos_stacks.cli.commands.discover.nodes import (
 )
 from talos_stacks.cli.commands.discover.scan import Scan, boot_new_servers, parse_targets, scan
 from talos_stacks.cli.commands.discover.settings import ask_for_disk
-from talos_stacks.cli.commands.discover.write import patched_roles, write_cluster
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
 from talos_stacks.cli.options import Options, selected_stack, selected_stack_ref
 from talos_stacks.clients.talos import Credentials
@@ -30,7 +31,9 @@ from talos_stacks.core.macos_hints import with_local_network_hint
 from talos_stacks.engine import labs, stack_state
 from talos_stacks.engine.cluster import running_configs
 from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.workspace.editing import save_cluster
 from talos_stacks.findings import join_names
+from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.project.inventory import file_name
 from talos_stacks.project.write_files import write_inventory
 from talos_stacks.topology import TopologyError, load
@@ -60,6 +63,34 @@ exit codes:
   0  success
   1  error, or no machine was read
   2  a named address was not read, or --write left something for you to correct"""
+
+
+def without_blanks(value: Any, *, placeholders: bool = False) -> Any:
+    """Replace each blank with null, or with its placeholder."""
+    if isinstance(value, Mapping):
+        return {key: without_blanks(item, placeholders=placeholders) for key, item in value.items()}
+    if isinstance(value, list):
+        return [without_blanks(item, placeholders=placeholders) for item in value]
+    return (value.placeholder if placeholders else None) if isinstance(value, Blank) else value
+
+
+def patched_roles(patches: Path) -> set[str]:
+    """Return the built-in roles that the patches treat by name, in a folder or perhaps in a template."""
+    templates = (path.read_bytes() for path in patches.rglob("*.j2") if path.is_file())
+    has_comparison = any(re.search(rb"\.role\s*(==|!=|(not )?in\b)", text) for text in templates)
+    return {role for role in ROLES if has_comparison or (patches / "role" / role).exists()}
+
+
+def write_cluster(stack: StackFile, cluster: Mapping[str, Any]) -> bool:
+    """Set the values in which ``cluster`` differs from the stack file, and return whether there are any.
+
+    Raises CliError or StackFileError, and leaves the file alone, unless it reads back as exactly those changes.
+    """
+    cluster = without_blanks(cluster)
+    if cluster == stack.cluster:
+        return False
+    save_cluster(stack, cluster)
+    return True
 
 
 @dataclass(frozen=True, kw_only=True)

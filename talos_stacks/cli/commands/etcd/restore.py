@@ -30,7 +30,7 @@ from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.proof import RunningEtcd, finish_restore
-from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
+from talos_stacks.lifecycle.snapshots.restore import reconcile_nodes
 from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
 from talos_stacks.lifecycle.updates.differences import Aspect, Requirements

@@ -13,11 +13,16 @@ from talos_stacks.cli.options import Options, load_context
 from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.kubeadm_cleanup import MigrationProgress, clean_up, inspect_migration
-from talos_stacks.engine.cluster.kubeadm_steps import RemainingStep, remaining_steps
+from talos_stacks.engine.cluster.kubeadm_cleanup import (
+    MigrationProgress,
+    RemainingStep,
+    clean_up,
+    inspect_migration,
+    remaining_steps,
+)
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
-from talos_stacks.state.properties import TOKEN
+from talos_stacks.state.resource import TOKEN
 
 _EXIT_FINDINGS = 2
 _ABOUT = """With --yes, delete kubeadm's unused objects and replace its bootstrap token, once all nodes run Talos.

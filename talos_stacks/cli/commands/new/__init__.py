@@ -8,8 +8,8 @@ from typing import Any
 
 import click
 
+from talos_stacks.cli.commands.discover import without_blanks
 from talos_stacks.cli.commands.discover.nodes import Completion, records_by_node
-from talos_stacks.cli.commands.discover.write import without_blanks
 from talos_stacks.cli.commands.new.discovery import Discovery
 from talos_stacks.cli.commands.new.questions import (
     DISCOVERED_KEYS,
@@ -27,8 +27,7 @@ from talos_stacks.cli.commands.new.second_stack import copy_patches, copy_stack
 from talos_stacks.cli.decorators import PATH, command
 from talos_stacks.cli.extras import extras_options, next_step_for, selected_extras
 from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.core.console.terminal import print_progress, print_result, warn
-from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.console.terminal import print_progress, print_result, warn, wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.engine.workspace.editing import write_stack_files

@@ -17,13 +17,12 @@ from talos_stacks.cli.commands.preview.json_format import (
 )
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.options import Options, reject_with_all, resolve_project
-from talos_stacks.cli.output.plan_text import ErasureLists, leading_erasures
+from talos_stacks.cli.output.reports import ErasureLists, leading_erasures
 from talos_stacks.core.console.terminal import colorize, print_json, print_markup, print_result, printable
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend
 from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.engine.workspace.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
-from talos_stacks.engine.workspace.stack_order import StackOrder
+from talos_stacks.engine.workspace.stack_order import PREVIEWS_AT_ONCE, StackOrder, Unreadable, read_each
 from talos_stacks.findings import plural
 from talos_stacks.machineconfig.value_changes import format_nodes
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
-from talos_stacks.cli.output.plan_text import describe_kind
+from talos_stacks.cli.output.reports import describe_kind
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.engine.erasures import Erasure
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind

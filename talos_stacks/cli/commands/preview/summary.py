@@ -10,8 +10,7 @@ from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind, UpdateFacts, plan_rollout
 from talos_stacks.machineconfig.value_changes import ValueChange
 from talos_stacks.state.differences import ClusterDifference, ConfigChange
-from talos_stacks.state.inputs import reboot_causes
-from talos_stacks.state.machine_changes import MachineChange
+from talos_stacks.state.machine_changes import MachineChange, reboot_causes
 from talos_stacks.state.proxmox import VmMigration
 from talos_stacks.state.report import FoundWork, ProgramReport
 from talos_stacks.topology.platforms import PLATFORMS

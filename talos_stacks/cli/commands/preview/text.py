@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from talos_stacks.cli.commands.preview.json_format import APPLIES_MANIFESTS
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
-from talos_stacks.cli.output.plan_text import POOL, describe_kind, format_batches, leading_erasures
+from talos_stacks.cli.output.reports import POOL, describe_kind, format_batches, leading_erasures
 from talos_stacks.core.console.terminal import colorize, printable
 from talos_stacks.engine.preview import PreviewStep
 from talos_stacks.findings import join_names

@@ -15,6 +15,7 @@ from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine import backend, recovery, stack_state
+from talos_stacks.engine.backend import CORRUPT_STATE
 from talos_stacks.engine.cluster.context import desired_machines, load_topology, run_async
 from talos_stacks.engine.cluster.running_configs import RunningConfig, fetch_configs, read_talosconfig
 from talos_stacks.engine.labs import resume_command
@@ -22,14 +23,13 @@ from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import NO_STACK, PulumiStack
-from talos_stacks.engine.stack_errors import CORRUPT_STATE
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import join_names, plural
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, label
 from talos_stacks.machinery import Bundle, parse_configuration
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.migration.lost_state import check_rebuildable
+from talos_stacks.migration.secrets_source import check_rebuildable
 from talos_stacks.migration.talos import Machine
 from talos_stacks.migration.talos.run import secrets_of
 from talos_stacks.state import StateIndex, StateResource

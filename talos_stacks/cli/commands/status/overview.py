@@ -19,8 +19,7 @@ from talos_stacks.engine.status.collect import observe_cluster
 from talos_stacks.engine.status.desired import DIFFERS, load_desired
 from talos_stacks.engine.status.evaluate import Status
 from talos_stacks.engine.status.exports import Export
-from talos_stacks.engine.workspace.each_stack import Unreadable, read_each
-from talos_stacks.engine.workspace.stack_order import StackOrder
+from talos_stacks.engine.workspace.stack_order import StackOrder, Unreadable, read_each
 from talos_stacks.findings import FindingsError, plural
 from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.settings import storage_for

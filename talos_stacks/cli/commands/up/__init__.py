@@ -13,12 +13,11 @@ from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_optio
 from talos_stacks.cli.options import selected_stack
 from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.backend import pulumi_executable
+from talos_stacks.engine.backend import precheck_error, pulumi_executable
 from talos_stacks.engine.cluster.bmcs import power_cycle_environment
 from talos_stacks.engine.flags import flag_names, flag_values, without_flag
 from talos_stacks.engine.labs import resume_command
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
-from talos_stacks.engine.stack_errors import precheck_error
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import nearest
 

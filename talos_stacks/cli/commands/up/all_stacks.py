@@ -21,11 +21,10 @@ from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.commands.up.stack_update import apply_update, confirm_plan, require_unchanged, show_plans
 from talos_stacks.cli.options import Options, reject_with_all, resolve_project
 from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.plan_text import ErasureLists, format_erasures, leading_erasures
+from talos_stacks.cli.output.reports import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command, address_hints, hints_for
-from talos_stacks.core.console.terminal import colorize, print_lines, print_result, printable
-from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.console.terminal import colorize, print_lines, print_result, printable, wrap
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
 from talos_stacks.engine.stack_file import read

@@ -13,7 +13,7 @@ from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_state import with_program_topology
 from talos_stacks.findings import did_you_mean
-from talos_stacks.lifecycle.rollout.deadline import STOP_AFTER, Deadline
+from talos_stacks.lifecycle.rollout.order import STOP_AFTER, Deadline
 from talos_stacks.state.proxmox import MIGRATE
 from talos_stacks.topology.platforms import PLATFORMS
 

@@ -15,10 +15,9 @@ from talos_stacks.engine.backend import History
 from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.engine.stack_state import with_program_topology
-from talos_stacks.engine.workspace.each_stack import PREVIEWS_AT_ONCE, Unreadable, read_each
-from talos_stacks.engine.workspace.stack_order import ProjectStack, StackOrder
+from talos_stacks.engine.workspace.stack_order import PREVIEWS_AT_ONCE, ProjectStack, StackOrder, Unreadable, read_each
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.rollout.deadline import Deadline
+from talos_stacks.lifecycle.rollout.order import Deadline
 
 
 @dataclass(frozen=True)

@@ -11,18 +11,17 @@ from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.terminal import print_question, print_result
 from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.engine import backend, labs, recovery
-from talos_stacks.engine.backend import pulumi_stack
+from talos_stacks.engine.backend import explain_error, pulumi_stack
 from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
 from talos_stacks.engine.pending_operations import can_leave_orphan, confirm_recovery, pending_operations
 from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud
-from talos_stacks.engine.stack_errors import explain_error
 from talos_stacks.engine.stack_file import StackFile, has_encrypted_values
 from talos_stacks.engine.workspace.checks import valid_topologies
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.node.routes import talos_servers
+from talos_stacks.lifecycle.node.task_inputs import talos_servers
 from talos_stacks.project import StackRef
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers

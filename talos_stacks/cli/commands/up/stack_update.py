@@ -25,14 +25,14 @@ from talos_stacks.cli.commands.up.planning import (
 )
 from talos_stacks.cli.commands.up.preparation import ask, recover_dead_update
 from talos_stacks.cli.commands.up.summary import fence_lines
-from talos_stacks.cli.output.plan_text import format_erasures, leading_erasures
 from talos_stacks.cli.output.pulumi_run import new_log, run_update
+from talos_stacks.cli.output.reports import format_erasures, leading_erasures
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.terminal import colorize, print_lines, print_result
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.engine import backend
-from talos_stacks.engine.backend import History, pulumi_stack
+from talos_stacks.engine.backend import LOCKED, History, pulumi_stack
 from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.cluster.node_ports import can_reach_nodes
 from talos_stacks.engine.cluster.unfinished import find_open_records
@@ -41,7 +41,6 @@ from talos_stacks.engine.flags import flag_values, without_flag
 from talos_stacks.engine.lock_holders import blocking_holders, require_dead_holders
 from talos_stacks.engine.ports.port_access import closing_ports_if_locked
 from talos_stacks.engine.preview import PulumiPreview
-from talos_stacks.engine.stack_errors import LOCKED
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_state import StackState, with_program_topology
 from talos_stacks.engine.updates import give_up, prepare_update

@@ -10,18 +10,16 @@ from talos_stacks.cli.output.progress.rows import CLUSTER
 from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command
-from talos_stacks.core.console.terminal import colorize, printable
-from talos_stacks.core.console.wrapping import keep_whole, wrap
+from talos_stacks.core.console.terminal import colorize, keep_whole, printable, wrap
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.progress import ProgressEvent
-from talos_stacks.engine.backend import pulumi_stack
+from talos_stacks.engine.backend import credential_hints, pulumi_stack
 from talos_stacks.engine.preview import next_steps
-from talos_stacks.engine.stack_errors import credential_hints
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.state import StateIndex
-from talos_stacks.state.host_outage import HostOutage
+from talos_stacks.state.proxmox import HostOutage
 
 _TITLE_WIDTH = 14
 _OUTCOMES = {0: "succeeded", INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "stopped at its time limit"}

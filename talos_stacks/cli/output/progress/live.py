@@ -11,8 +11,7 @@ from rich.text import Text
 from talos_stacks.cli.output.html_report import format_duration
 from talos_stacks.cli.output.progress.rows import Row, name_width
 from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.terminal import printable, supports_color
-from talos_stacks.core.console.wrapping import terminal_size, wrap
+from talos_stacks.core.console.terminal import printable, supports_color, terminal_size, wrap
 from talos_stacks.core.secrets.masking import mask
 
 _INDENT = "    "

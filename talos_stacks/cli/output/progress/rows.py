@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from talos_stacks.cli.output.plan_text import describe_kind
 from talos_stacks.cli.output.progress.engine_output import (
     Event,
     is_consequence,
@@ -16,6 +15,7 @@ from talos_stacks.cli.output.progress.engine_output import (
     is_time_limit,
     message_of,
 )
+from talos_stacks.cli.output.reports import describe_kind
 from talos_stacks.clients.talos.machine_config import COMPONENTS, KUBELET
 from talos_stacks.core import tokens
 from talos_stacks.core.progress import EventKind, ProgressEvent

@@ -13,8 +13,7 @@ from talos_stacks.cli.output.html_report import format_duration, format_seconds
 from talos_stacks.cli.output.progress.engine_output import EngineOutput, Notice
 from talos_stacks.cli.output.progress.rows import Progress, Row, name_width
 from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.terminal import colorize, printable
-from talos_stacks.core.console.wrapping import wrap
+from talos_stacks.core.console.terminal import colorize, printable, wrap
 from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan

@@ -4,18 +4,18 @@ from collections.abc import Mapping
 
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
-from talos_stacks.engine.plugin.resources import cluster, nodes, platform
+from talos_stacks.engine.plugin.resources import cluster, nodes
 from talos_stacks.engine.plugin.resources.base import Resource
 
 RESOURCES: Mapping[str, Resource] = {
     tokens.BOOTSTRAP_MANIFESTS: cluster.BootstrapManifestsResource(),
     tokens.DEPARTURE: nodes.DepartureResource(),
-    tokens.GUARD: platform.GuardResource(),
-    tokens.IMAGE_FILE: platform.ImageFileResource(),
+    tokens.GUARD: cluster.GuardResource(),
+    tokens.IMAGE_FILE: cluster.ImageFileResource(),
     tokens.KUBERNETES: cluster.KubernetesResource(),
     tokens.MANIFESTS: cluster.ManifestsResource(),
     tokens.MEMBERSHIP: nodes.MembershipResource(),
-    tokens.PASSWORD: platform.PasswordResource(),
+    tokens.PASSWORD: cluster.PasswordResource(),
     tokens.RELEASE: nodes.ReleaseResource(),
     tokens.ROTATED_SECRETS: cluster.RotatedSecretsResource(),
     tokens.ROTATION: cluster.RotationResource(),

@@ -27,7 +27,7 @@ from talos_stacks.lifecycle.node_removal.spec import OMITTED_SETTINGS, Membershi
 from talos_stacks.lifecycle.talos_upgrade import spec as talos_upgrade_spec
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
-from talos_stacks.state.properties import BACK, MACHINE
+from talos_stacks.state.resource import BACK, MACHINE
 
 if TYPE_CHECKING:
     from talos_stacks.clients.kubernetes import Node  # slow to import, and a preview does not need it

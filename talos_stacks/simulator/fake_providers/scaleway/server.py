@@ -12,10 +12,10 @@ from pulumiverse_scaleway import block, instance
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependent_ids, dependents
 from talos_stacks.simulator.fake_providers.resource import PartialCreateError, ProviderError, get, warn
 from talos_stacks.simulator.fake_providers.scaleway import resource
+from talos_stacks.simulator.fake_providers.scaleway.cloud import check_type
 from talos_stacks.simulator.fake_providers.scaleway.image import check_bootable
 from talos_stacks.simulator.fake_providers.scaleway.network import attach, has_default_route, private_ips
 from talos_stacks.simulator.fake_providers.scaleway.resource import PRIVATE_IPS, ScalewayResource, derived_uuid, uuid_of
-from talos_stacks.simulator.fake_providers.scaleway.server_types import check_type
 from talos_stacks.simulator.fake_providers.schema import Failure
 from talos_stacks.simulator.fake_providers.sdk import resource_schema
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, changed_properties

@@ -11,12 +11,11 @@ import yaml
 
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest
 from talos_stacks.clients.talos.machine_config import ManifestLoader
-from talos_stacks.simulator.machine import durations
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.kubernetes.manifests import Object, has_manifests
 from talos_stacks.simulator.machine.resources import kubernetes as resources
 from talos_stacks.simulator.machine.resources.base import ResourceContext
-from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.settings import DOWNLOAD, RETRY, Settings
 
 _NAME = "k8s.ExtraManifestController"
 
@@ -44,7 +43,7 @@ class ExtraManifests:
         while (declared := self.declared) != done:
             if errors := [error for manifest in declared if (error := await self._load(manifest))]:
                 session.controller_log.fail(_NAME, errors)
-                await session.clock.sleep(durations.RETRY, at_least=0.2)
+                await session.clock.sleep(RETRY, at_least=0.2)
                 session.controller_log.start(_NAME)
             else:
                 done, self.loaded = declared, {key: self.loaded[key] for key in map(_id, declared)}
@@ -53,7 +52,7 @@ class ExtraManifests:
         """Return the error, if any. A download has no objects, because the lab makes no external requests."""
         session = self._session
         if not manifest.inline_manifest:
-            await session.clock.sleep(durations.DOWNLOAD)
+            await session.clock.sleep(DOWNLOAD)
             if session.machine.fault("manifest-missing"):
                 return f'error downloading "{manifest.url}": bad response code: 404'
             session.controller_log.write(_NAME, "INFO", f'downloaded manifest "{manifest.url}"')

@@ -12,12 +12,13 @@ from dataclasses import dataclass, field
 
 from talos_stacks.lifecycle.health.static_pods import CONFIG_FILE_VERSION, CONFIG_VERSION, SECRETS_VERSION
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations, pulls, releases
+from talos_stacks.simulator.machine import pulls, releases
 from talos_stacks.simulator.machine.context import BootContext, is_synchronized
 from talos_stacks.simulator.machine.documents import Document, section
 from talos_stacks.simulator.machine.flags import extra_flags, flag_error
 from talos_stacks.simulator.machine.resources import kubernetes as resources
 from talos_stacks.simulator.machine.resources.base import ResourceContext
+from talos_stacks.simulator.machine.settings import CERTIFICATES, RETRY, STATIC_POD_POLL, STOP
 from talos_stacks.simulator.machine.views import Pod
 
 _DEFAULT_IMAGE = "ghcr.io/siderolabs/kubelet:v1.36.2"
@@ -57,7 +58,7 @@ class KubeletService:
             self.error, self.waiting = "", pulls.PREPARING
             for vip in self._session.vips:
                 vip.step_down()
-            self._task = self._session.start_service(self._run(durations.STOP))
+            self._task = self._session.start_service(self._run(STOP))
 
     async def _run(self, delay: float = 0.0) -> None:
         session = self._session
@@ -65,7 +66,7 @@ class KubeletService:
         settings, self.started = session.settings, time.time()
         while not is_synchronized(session):
             self.waiting = ("Waiting", "Waiting for time sync")
-            await session.clock.sleep(durations.RETRY, at_least=0.2)
+            await session.clock.sleep(RETRY, at_least=0.2)
         self.waiting = pulls.PREPARING
         try:
             await pulls.pull_for_service(session, "kubelet", settings.image("kubelet") or _DEFAULT_IMAGE)
@@ -119,14 +120,14 @@ class StaticPods:
             await self._replaced.wait_for(lambda: self.polled.get(name) != pod)
 
     async def _issue_certificates(self, root: list[str]) -> None:
-        await self._session.clock.sleep(durations.CERTIFICATES)
+        await self._session.clock.sleep(CERTIFICATES)
         if root == resources.versions(self._session, resources.ROOT_SECRETS):
             self.issued_for = root
             self.reconcile()
 
     async def _poll_later(self) -> None:
         clock = self._session.clock
-        await clock.sleep(durations.STATIC_POD_POLL)
+        await clock.sleep(STATIC_POD_POLL)
         await clock.wait_until(lambda: self._session.kubelet.running)
         async with self._replaced:
             self.polled = self.rendered
@@ -185,7 +186,7 @@ class UserPods:
         return [name_of(pod.manifest) for pod in self.started.values() if fails_probes or not pod.running]
 
     async def _poll_later(self) -> None:
-        await self._session.clock.sleep(durations.STATIC_POD_POLL)
+        await self._session.clock.sleep(STATIC_POD_POLL)
         unchanged = {key: pod for key, pod in self.started.items() if pod.manifest == self.rendered.get(key)}
         self.started = {key: unchanged.get(key) or UserPod(manifest) for key, manifest in self.rendered.items()}
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.clock import Clock
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import settings
 from talos_stacks.simulator.machine.child import ChildProcess
 from talos_stacks.simulator.machine.http import Client, Response
 from talos_stacks.simulator.networking.loadbalancer import LoadBalancer
@@ -144,7 +144,7 @@ class ControlPlaneProcesses(ABC):
                 self.stopping(name)
                 await self._stop(name)
             elif not self._shutting_down:
-                await self._clock.sleep(durations.RETRY, at_least=1.0)
+                await self._clock.sleep(settings.RETRY, at_least=1.0)
 
     async def _stop(self, name: str) -> None:
         """Stop a component gracefully. The API server is not ready from then on, whatever its last probe returned."""

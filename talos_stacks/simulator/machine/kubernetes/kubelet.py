@@ -16,7 +16,7 @@ from cryptography.x509.oid import NameOID
 
 from talos_stacks.simulator.clock import Clock
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import durations
+from talos_stacks.simulator.machine import settings
 from talos_stacks.simulator.machine.http import Client, Response
 from talos_stacks.simulator.machine.kubernetes.cloud_controller import CloudController
 from talos_stacks.simulator.machine.kubernetes.host import Host
@@ -152,7 +152,7 @@ class PodlessKubelet:
 
     async def run(self) -> None:
         """Start, register the Node, and sync the Node and its pods until canceled."""
-        await self._clock.sleep(durations.KUBELET)
+        await self._clock.sleep(settings.KUBELET)
         self.running, self._started = True, f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
         if self._pair and not issued_by(self._pair.crt, self._host.authority):
             self._pair = None
@@ -291,7 +291,7 @@ class PodlessKubelet:
     async def _renew_lease(self) -> None:
         if time.monotonic() < self._renew_at:
             return
-        self._renew_at = time.monotonic() + self._clock.real(durations.LEASE_RENEWAL)
+        self._renew_at = time.monotonic() + self._clock.real(settings.LEASE_RENEWAL)
         name = self._host.name
         spec = {"holderIdentity": name, "leaseDurationSeconds": 40}
         spec |= {"renewTime": f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"}

@@ -11,7 +11,7 @@ from talos_stacks.clients.talos.machine_config import tag
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine import durations, pulls
+from talos_stacks.simulator.machine import pulls, settings
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import decode_ca
 from talos_stacks.simulator.machine.etcd_client import EtcdError
@@ -84,7 +84,7 @@ class KubeApi:
         while not self.running:
             self.running = _has_valid_arguments(session) and await self._listen(session.address) is not None
             if not self.running:
-                await session.clock.sleep(durations.RETRY, at_least=0.5)
+                await session.clock.sleep(settings.RETRY, at_least=0.5)
         for vip in session.vips:
             if vip.held:
                 await self.hold(vip.ip)
@@ -299,7 +299,7 @@ async def _pull(session: BootContext, pod: Pod) -> None:
                 session.machine.images.add((NS_CRI, pod.image))
             except pulls.PullError as error:
                 errors[pod.name] = str(error).replace("failed to pull image", "failed to pull and unpack image")
-                await session.clock.sleep(durations.PULL_BACKOFF, at_least=0.5)
+                await session.clock.sleep(settings.PULL_BACKOFF, at_least=0.5)
     finally:
         errors.pop(pod.name, None)
 
@@ -309,11 +309,11 @@ async def _start(session: BootContext, api: KubeApi, pod: Pod) -> None:
     container = api.containers[pod.name] = Container(pod)
     clock = session.clock
     if error := flag_error(pod.name, tag(pod.image), pod.flags):
-        await clock.sleep(durations.FLAG_PARSING)
+        await clock.sleep(settings.FLAG_PARSING)
         container.running, container.log = False, lambda: f"Error: {error}"
         session.record(JournalEvent.COMPONENT_FAILED, component=pod.name)
         return
-    await clock.sleep(durations.API_SERVER)
+    await clock.sleep(settings.API_SERVER)
     if pod.name == API_SERVER:
         await api.listen()
     container.ready = True

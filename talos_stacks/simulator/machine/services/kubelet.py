@@ -11,13 +11,13 @@ from typing import Any
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import drain, durations, links, releases
+from talos_stacks.simulator.machine import drain, links, releases
 from talos_stacks.simulator.machine.context import BootContext, can_reach, has_route
 from talos_stacks.simulator.machine.documents import section
 from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.machine.pki import client_context, issued_by
-from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.settings import KUBELET, LEASE_RENEWAL, NODE_GRACE_PERIOD, RETRY, Settings
 from talos_stacks.simulator.machine.views import NodeView
 from talos_stacks.simulator.stackfile import parse_address
 from talos_stacks.topology.role import worker_may_set
@@ -54,7 +54,7 @@ async def apply_node(session: BootContext) -> None:
             patch = node_patch(node, session.settings)
             if patch == {} or (patch and await drain.patch_node(session, patch)):
                 return
-        await session.clock.sleep(durations.RETRY, at_least=0.5)
+        await session.clock.sleep(RETRY, at_least=0.5)
 
 
 def node_patch(node: Mapping[str, Any], settings: Settings) -> dict[str, Any] | None:
@@ -101,13 +101,13 @@ class Kubelet:
     @property
     def is_overdue(self) -> bool:
         """Whether the kubelet has been cut off from the running API servers for the Node's whole grace period."""
-        grace_period = self._session.clock.real(durations.NODE_GRACE_PERIOD, at_least=_SHORTEST_GRACE_PERIOD)
+        grace_period = self._session.clock.real(NODE_GRACE_PERIOD, at_least=_SHORTEST_GRACE_PERIOD)
         return self._cut_off_at is not None and time.monotonic() - self._cut_off_at > grace_period
 
     async def run(self) -> None:
         """Start, retry until the Node is registered, and renew its Lease until canceled."""
         session = self._session
-        await session.clock.sleep(durations.KUBELET)
+        await session.clock.sleep(KUBELET)
         self.running = True
         if self.certificate and not issued_by(self.certificate, session.settings.accepted_kubernetes_cas):
             self.certificate = b""
@@ -119,7 +119,7 @@ class Kubelet:
             while True:
                 self._renew_lease()
                 shortest = max(0.1, len(session.simulation.machines) / _RENEWALS_PER_SECOND)
-                await asyncio.sleep(session.clock.real(durations.LEASE_RENEWAL, at_least=shortest))
+                await asyncio.sleep(session.clock.real(LEASE_RENEWAL, at_least=shortest))
 
     def _renew_lease(self) -> None:
         session = self._session
@@ -145,9 +145,7 @@ class Kubelet:
                 async with session.simulation.registrations:
                     if accepted := await self._try_servers():
                         return accepted
-            await session.clock.sleep(
-                durations.RETRY, at_least=max(0.2, len(session.simulation.machines) / _RETRIES_PER_SECOND)
-            )
+            await session.clock.sleep(RETRY, at_least=max(0.2, len(session.simulation.machines) / _RETRIES_PER_SECOND))
 
     async def _try_servers(self) -> tuple[str, Response] | None:
         session = self._session
