@@ -85,7 +85,7 @@ def test_local_state_of_a_lab_needs_no_other_backend(checkout, tmp_path, monkeyp
 def test_missing_stack_is_reported_once(
     checkout: Path, run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (tmp_path / "severity").mkdir()
+    (tmp_path / "state").mkdir()
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}/state")
     monkeypatch.setattr("talos_stacks.engine.doctor.machine.is_reachable", lambda _: True)
     results = diagnose(run)  # the only stack needs no --stack
@@ -190,10 +190,8 @@ def test_pulumi_on_path_without_state_migrations_is_reported(tmp_path, monkeypat
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     monkeypatch.setattr("talos_stacks.engine.doctor.machine.find_tool", lambda _: tmp_path / "other")
     used, on_path = check_pulumi(CheckTarget(tmp_path, None, None))
-    assert (used.severity, on_path.severity) == (
-        Severity.PASSED,
-        "notice",
-    ) and "is pulumi 3.259.0" in on_path.message
+    assert (used.severity, on_path.severity) == (Severity.PASSED, Severity.WARNING)
+    assert "is pulumi 3.259.0" in on_path.message
 
 
 @pytest.mark.parametrize(
