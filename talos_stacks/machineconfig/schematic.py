@@ -28,11 +28,11 @@ class Customization(Protocol):
     """The image settings that determine a schematic. ``topology.Image`` implements it."""
 
     @property
-    def overlay(self) -> Overlay | None: ...  # noqa: D102
+    def overlay(self) -> Overlay | None: ...
     @property
-    def extensions(self) -> tuple[str, ...]: ...  # noqa: D102
+    def extensions(self) -> tuple[str, ...]: ...
     @property
-    def extra_kernel_args(self) -> tuple[str, ...]: ...  # noqa: D102
+    def extra_kernel_args(self) -> tuple[str, ...]: ...
 
 
 @dataclass(frozen=True)
