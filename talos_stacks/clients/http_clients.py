@@ -26,7 +26,6 @@ def async_client(*, verify: ssl.SSLContext | bool | None = None, **options: Any)
 
 
 def blocking_client(**options: Any) -> httpx.Client:
-    """Return a blocking client with the ``options`` of httpx."""
     router = _BlockingRouter(httpx.HTTPTransport, provider_verification(insecure=False))
     return httpx.Client(transport=router, trust_env=False, **options)
 

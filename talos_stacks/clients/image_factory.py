@@ -24,7 +24,6 @@ class ImageFactory(JsonClient):
         super().__init__(async_client(base_url=url, timeout=limits, follow_redirects=True))
 
     async def register(self, schematic: str) -> str:
-        """Register a schematic's YAML, and return its ID."""
         return str((await self._request_json("POST", "/schematics", content=schematic)).get("id"))
 
     async def build(self, url: str) -> None:

@@ -46,7 +46,6 @@ def with_proxy_rules(options: Mapping[str, Any], endpoint: str | None) -> dict[s
 
 
 def describe_error(error: Exception) -> str:
-    """Return an error of obstore as one line."""
     return f"{type(error).__name__}: {' '.join(str(error).partition('Debug source')[0].split())}"
 
 

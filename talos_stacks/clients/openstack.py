@@ -70,7 +70,6 @@ class Cloud:
 
 
 def credential_auth(credential_id: str, secret: str) -> dict[str, Any]:
-    """Return the Keystone ``auth`` object for an application credential."""
     credential = {"id": credential_id, "secret": secret}
     return {"identity": {"methods": ["application_credential"], "application_credential": credential}}
 
@@ -132,7 +131,6 @@ class Session:
         return dict(_require_object(response, "show the server")["server"])
 
     async def flavors(self) -> dict[str, Any]:
-        """Return the project's flavors by name."""
         listed = await self.get("compute", "/flavors/detail", "list flavors")
         return {flavor["name"]: flavor for flavor in listed["flavors"]}
 
@@ -146,7 +144,6 @@ class Session:
         return "volumev3" if self.has_service("volumev3") else "block-storage"
 
     def has_service(self, service: str) -> bool:
-        """Return whether the catalog of the last login has a service type in the region."""
         return service in self._services
 
     async def compute_version(self) -> str:

@@ -43,17 +43,14 @@ class Drive:
 
     @property
     def cache(self) -> str:
-        """The cache mode."""
         return self.options.get("cache", "none")
 
     @property
     def serial(self) -> str:
-        """The serial number, or an empty string."""
         return self.options.get("serial", "")
 
     @property
     def text(self) -> str:
-        """The value in a VM's configuration."""
         return ",".join([self.volume, *(f"{name}={value}" for name, value in self.options.items())])
 
     def with_options(self, **options: str | None) -> "Drive":
@@ -103,7 +100,6 @@ class ObservedVm:
 
     @property
     def name(self) -> str:
-        """The name, or an empty string."""
         return str(self.config.get("name", ""))
 
     @property
@@ -133,7 +129,6 @@ class ObservedVm:
 
     @property
     def tags(self) -> set[str]:
-        """The tags."""
         return set(re.findall(r"[^;, ]+", str(self.config.get("tags", ""))))
 
     @property
@@ -144,7 +139,6 @@ class ObservedVm:
 
     @property
     def drives(self) -> dict[str, Drive]:
-        """The attached disks by interface."""
         return drives_in(self.config)
 
     @property

@@ -26,7 +26,6 @@ def proxy_for(url: str) -> str | None:
 
 
 def configured_proxy(scheme: str) -> str:
-    """Return the proxy variable of ``http`` or ``https``, or an empty string."""
     return _read_variable(f"{scheme}_proxy")
 
 

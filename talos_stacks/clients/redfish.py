@@ -129,7 +129,6 @@ class Redfish:
         self._root: Any = None
 
     def read(self) -> RedfishSystem:
-        """Return the identity, the power state and the boot override."""
         with self._system() as system:
             if system.power_state is None:
                 raise RedfishError(f"{self._origin} reports no power state", "check the BMC, or restart it")

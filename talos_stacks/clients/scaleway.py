@@ -123,7 +123,6 @@ class ScalewayInstance:
 
 
 async def server_types(client: Client, zone: str) -> dict[str, ServerType]:
-    """Return the Instance types of a zone by name."""
     offers = await client.catalog(f"/instance/v1/zones/{zone}/products/servers", "servers")
     return {
         name: ServerType("amd64" if offer["arch"] == "x86_64" else offer["arch"], offer["ncpus"], offer["ram"])
@@ -138,7 +137,6 @@ async def shortages(client: Client, zone: str) -> set[str]:
 
 
 async def list_servers(client: Client, zone: str, project: str) -> list[ScalewayInstance]:
-    """Return a project's Instances in a zone."""
     servers = client.listed(f"/instance/v1/zones/{zone}/servers", "servers", project=project)
     return [_parse_server(server) async for server in servers]
 
@@ -248,7 +246,6 @@ class Gateway:
         self._path = f"/vpc-gw/v2/zones/{zone}"
 
     async def exists(self) -> bool:
-        """Return whether a gateway in the zone has the address."""
         return await self._id() is not None
 
     async def ports(self) -> dict[PortForward, PatRule]:

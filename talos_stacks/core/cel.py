@@ -136,7 +136,6 @@ class Expression:
 
     @property
     def is_constant(self) -> bool:
-        """Whether the expression reads nothing from the object."""
         return not any(node.children[0] in VARIABLES for node in self._tree.find_data("ident"))
 
     @property

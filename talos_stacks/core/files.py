@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import BinaryIO
 
 PRIVATE = 0o600
-"""The mode of a file that only its owner can read."""
 _ABANDONED_SECONDS = 3600
 """A younger staging folder may belong to another process that is writing the same file."""
 

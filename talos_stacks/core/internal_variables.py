@@ -54,5 +54,4 @@ UNREACHABLE_VMS = "TALOS_STACKS_UNREACHABLE_VMS"
 
 
 def stacks_with_open_ports() -> frozenset[str]:
-    """Return the short names of the stacks whose ports this process or its parent keeps open."""
     return frozenset(os.environ.get(OPEN_PORTS, "").split())

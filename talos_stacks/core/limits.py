@@ -61,7 +61,6 @@ def read_text(path: Path, limit: int = SETTINGS_BYTES, errors: str = "strict") -
 
 
 def read_hint(error: OSError) -> str:
-    """Return the fix for a file that cannot be read."""
     return "make it smaller" if error.errno == errno.EFBIG else "make it readable"
 
 

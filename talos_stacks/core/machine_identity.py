@@ -30,7 +30,6 @@ class MachineIdentity:
 
 
 def accepted_nodes() -> list[str]:
-    """Return the nodes in ``ACCEPT_MACHINE``."""
     return os.environ.get(ACCEPT_MACHINE, "").replace(",", " ").split()
 
 
@@ -70,7 +69,6 @@ class Roster:
         return Roster(identities, self.unclaimed.intersection(names))
 
     def without(self, names: Collection[str]) -> "Roster":
-        """Return a roster that expects nothing of these nodes."""
         identities = {name: entries for name, entries in self.identities.items() if name not in names}
         return Roster(identities, self.unclaimed)
 

@@ -6,7 +6,6 @@ GUIDE = "docs/how-to/install.md#macos"
 
 
 def is_macos() -> bool:
-    """Return whether this host is a Mac."""
     return platform.system() == "Darwin"
 
 

@@ -55,7 +55,6 @@ class ProgressEvent:
     """How long the activity of a heartbeat has lasted."""
 
     def format(self) -> str:
-        """Return the line that `parse` reads."""
         subject = f"{self.node} ({self.address})" if self.address else self.node
         subject = f"{subject}: " if subject else ""
         if self.kind in _PREFIXES:
@@ -66,7 +65,6 @@ class ProgressEvent:
 
     @classmethod
     def parse(cls, line: str) -> Self:
-        """Return the event in a line."""
         kind, text = _split_kind(line, _PREFIXES)
         node = address = ""
         if subject := _NODE.match(text):

@@ -33,12 +33,10 @@ def find_value(tree: Any, *keys: str) -> Any:
 
 
 def put(tree: Any, path: tuple[Any, ...], value: object) -> None:
-    """Replace the value at a path."""
     value_at(tree, path[:-1])[path[-1]] = value
 
 
 def values_under(key: str, value: Any) -> Iterator[Any]:
-    """Yield the values that a key has at any depth."""
     return (item[key] for _, item in walk(value) if isinstance(item, dict) and key in item)
 
 
@@ -52,7 +50,6 @@ def map_strings(convert: Callable[[str], Any], value: Any, *, keys: bool = False
 
 
 def is_within(path: tuple[object, ...], *sections: tuple[object, ...]) -> bool:
-    """Return whether a path is one of the sections, or is inside one."""
     return any(path[: len(section)] == section for section in sections)
 
 

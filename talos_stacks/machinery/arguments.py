@@ -45,6 +45,5 @@ def required_etcd_arguments(release: Release) -> tuple[str, ...]:
 
 
 def managed_arguments(component: str, release: Release) -> frozenset[str]:
-    """Return the arguments that a Talos release manages for a component."""
     added = _ADDED_IN_1_14.get(component, set())
     return MANAGED_ARGUMENTS[component] - (set() if manages_etcd_feature_gates(release) else added)

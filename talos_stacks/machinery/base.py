@@ -51,7 +51,6 @@ def default_pod_network() -> dict[str, Any]:
 
 
 def _image_field(name: str, kubernetes: str) -> dict[str, str]:
-    """Return the image field of a Kubernetes component, or an empty dict if there is no version."""
     return {"image": f"{name}:v{kubernetes}"} if kubernetes else {}
 
 
@@ -204,7 +203,6 @@ def _node_documents(
 
 
 def _control_plane_documents(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:
-    """Return the documents for the control plane components."""
     issuer = {"privateKey": bundle.k8s_service_account.key, "issuerURL": parse_go_url(endpoint).text}
     images = {name: _image_field(f"registry.k8s.io/kube-{name}", kubernetes) for name in _COMPONENTS}
     return [

@@ -31,7 +31,6 @@ class Deletion:
 
     @property
     def id(self) -> tuple[str, str]:
-        """The kind and name of the target document."""
         return self.kind, self.name
 
 

@@ -51,11 +51,9 @@ class Document:
 
     @property
     def title(self) -> str:
-        """The kind and name as shown in messages."""
         return f"{self.kind}/{name}" if (name := self.name) else self.kind
 
     def copy(self) -> "Document":
-        """Return a deep copy."""
         return replace(self, values=deep_copy(self.values))
 
     def encode(self, release: Release) -> dict[str, Any]:
@@ -66,7 +64,6 @@ class Document:
 
 
 def document(kind: str, **values: Any) -> Document:
-    """Create a typed document."""
     return Document(kind, DOCUMENTS[kind], {"apiVersion": V1ALPHA1_KIND, "kind": kind, **values})
 
 
@@ -84,7 +81,6 @@ def _scalar_text(value: Node | None) -> str:
 
 
 def is_empty_document(node: Node) -> bool:
-    """Return whether a YAML document is empty or null."""
     return isinstance(node, ScalarNode) and node.value in ("", "~", "null", "Null", "NULL")
 
 
@@ -170,10 +166,8 @@ def _names(document: Document) -> tuple[str, ...]:
 
 
 def v1alpha1_first(documents: list[Document]) -> list[Document]:
-    """Return the documents with the v1alpha1 one first."""
     return sorted(documents, key=lambda document: document.kind != V1ALPHA1_KIND)
 
 
 def write_documents(documents: list[Document], release: Release) -> str:
-    """Serialize documents as YAML, with the v1alpha1 document first."""
     return emit.dump([document.encode(release) for document in v1alpha1_first(documents)])

@@ -30,7 +30,6 @@ class ConfigProblem:
         return ": ".join((*self.context, *line, self.message))
 
     def under(self, context: str, document: str = "") -> "ConfigProblem":
-        """Return a copy with an outer context added and, if given, a document title."""
         return replace(self, context=(context, *self.context), document=document or self.document)
 
 

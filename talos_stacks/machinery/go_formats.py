@@ -134,7 +134,6 @@ class Url:
 
     @property
     def port(self) -> str:
-        """The port, or an empty string."""
         match = re.search(r":([0-9]*)\Z", self.host)
         return match[1] if match else ""
 

@@ -44,7 +44,6 @@ _SECRET_LENGTH = 32
 
 
 def describe_ca(certificate: str) -> str:
-    """Return the subject and expiry date of a CA certificate, for display."""
     parsed = x509.load_pem_x509_certificate(certificate.encode())
     return f"{_subject(parsed)}, expires {parsed.not_valid_after_utc:%Y-%m-%d}"
 

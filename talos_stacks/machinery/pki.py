@@ -47,12 +47,10 @@ def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) 
 
 
 def generate_talos_ca(now: datetime) -> KeyPair:
-    """Generate a Talos API CA."""
     return create_ca(ed25519.Ed25519PrivateKey.generate(), now, organization="talos")
 
 
 def generate_kubernetes_ca(now: datetime) -> KeyPair:
-    """Generate a Kubernetes CA."""
     return create_ca(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
 
 
@@ -62,13 +60,11 @@ def is_talos_kubernetes_ca(ca: KeyPair) -> bool:
 
 
 def new_token() -> str:
-    """Generate a token in the bootstrap token format."""
     first, second = ("".join(secrets.choice(_LETTERS) for _ in range(length)) for length in (6, 16))
     return f"{first}.{second}"
 
 
 def subject_name(organization: str = "", common_name: str = "") -> x509.Name:
-    """Build a certificate subject."""
     parts = ((NameOID.ORGANIZATION_NAME, organization), (NameOID.COMMON_NAME, common_name))
     return x509.Name([x509.NameAttribute(oid, value) for oid, value in parts if value])
 

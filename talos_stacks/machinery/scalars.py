@@ -24,7 +24,6 @@ _FALSE = frozenset(("n", "N", "no", "No", "NO", "off", "Off", "OFF"))
 
 
 def _read_string(node: ScalarNode) -> str:
-    """Parse any scalar as a string."""
     return text_of(node)
 
 
@@ -127,7 +126,6 @@ def _read_disk_condition(node: ScalarNode) -> str:
 
 
 def _read_mode(node: ScalarNode) -> int:
-    """Parse file permissions."""
     return _read_integer(0, 2**32 - 1)(node)
 
 
@@ -152,7 +150,6 @@ def _read_address(node: ScalarNode) -> str:
 
 
 def _read_prefix(node: ScalarNode) -> str:
-    """Parse an IP address with a prefix length."""
     text = text_of(node)
     if not text:
         return ""
@@ -166,7 +163,6 @@ def _read_prefix(node: ScalarNode) -> str:
 
 
 def _read_address_port(node: ScalarNode) -> str:
-    """Parse an IP address with a port."""
     text = text_of(node)
     if not text:
         return ""
@@ -190,7 +186,6 @@ def _read_hardware_address(node: ScalarNode) -> str:
 
 
 def _read_port_range(node: ScalarNode) -> int | str:
-    """Parse a port or a port range."""
     with suppress(ValueError):
         return _read_integer(0, 65535)(node)
     low, dash, high = text_of(node).partition("-")
@@ -205,7 +200,6 @@ def _read_url(node: ScalarNode) -> str:
 
 
 def _format_octal(value: Any) -> Any:
-    """Format file permissions in octal."""
     return Verbatim(f"0o{value:o}")
 
 
@@ -282,7 +276,6 @@ KINDS: dict[str, Kind] = {
 
 
 def is_scalar(name: str) -> bool:
-    """Return whether a type name in the structure tables is a scalar type."""
     return name in KINDS or name.startswith("(")
 
 

@@ -120,7 +120,6 @@ def from_properties(properties: Mapping[str, Any]) -> Bundle:
 
 
 def to_properties(bundle: Bundle) -> dict[str, Any]:
-    """Convert a bundle to the provider's ``machineSecrets``."""
     properties: dict[str, Any] = _to_provider_keys(_to_tree(bundle))
     return properties
 

@@ -24,14 +24,12 @@ def get(values: Any, *path: str | int) -> Any:
 
 
 def is_uncopyable(value: Any) -> bool:
-    """Return whether a value contains a date or a map with a non-string key."""
     if isinstance(value, dict):
         return isinstance(value, NonStringKeyMap) or any(map(is_uncopyable, value.values()))
     return any(map(is_uncopyable, value)) if isinstance(value, list) else isinstance(value, Verbatim)
 
 
 def deep_copy(value: T) -> T:
-    """Return a deep copy of nested dicts and lists."""
     if isinstance(value, dict):
         return type(value)((key, deep_copy(item)) for key, item in value.items())
     if isinstance(value, list):

@@ -57,7 +57,6 @@ def port_range(ports: int | str) -> range:
 
 
 def resolve_names(ports: tuple[int | str, ...]) -> tuple[int | str, ...]:
-    """Replace each name with its numbers and ranges."""
     return tuple(numbers for port in ports for numbers in NAMED_PORTS.get(str(port), (port,)))
 
 

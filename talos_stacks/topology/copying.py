@@ -36,7 +36,6 @@ def independent_copy(cluster: Mapping[str, Any], original: Topology, name: str) 
 
 
 def without_retiring_nodes(cluster: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a cluster without the entries of ``nodes`` that have ``retire``."""
     return {**cluster, "nodes": [node for node in cluster["nodes"] if not node.get("retire")]}
 
 

@@ -117,7 +117,6 @@ def _normalize(key: str) -> str:
 
 
 def current_name(key: str, keys: Collection[str]) -> str | None:
-    """Return the current name of a renamed key, if that name is one of ``keys``."""
     new = _RENAMED.get(key)
     return new if new in keys else None
 

@@ -131,7 +131,6 @@ def _annotation_at(root: type[BaseModel], loc: Path) -> Any:
 
 
 def fields_of(model: type[BaseModel]) -> dict[str, FieldInfo]:
-    """Return a model's fields by their stack file keys."""
     return {field.alias or name: field for name, field in model.model_fields.items()}
 
 
@@ -195,7 +194,6 @@ class KeyTree:
 
     @cached_property
     def has_names(self) -> bool:
-        """Whether this is a mapping whose keys the user chooses."""
         return typing.get_origin(_unwrap(self.annotation)) is dict
 
     @property
@@ -211,7 +209,6 @@ class KeyTree:
 
     @property
     def is_required(self) -> bool:
-        """Whether the section that has this key must set it."""
         return self.definition is not None and self.definition.is_required()
 
     def accepts(self, value: object) -> bool:
@@ -257,6 +254,5 @@ class KeyTree:
 
 @cache
 def key_tree(model: type[BaseModel]) -> KeyTree:
-    """Return the tree of a cluster's or a foundation's model."""
     nodes = fields_of(model).get("nodes")
     return KeyTree(model, None, entry_type(nodes.annotation) if nodes else None)

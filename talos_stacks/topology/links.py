@@ -242,5 +242,4 @@ class OtherLink(Addressed):
 
     @property
     def is_port(self) -> bool:
-        """Whether this is a single physical port."""
         return not (self.bond or self.bridge or self.dummy)

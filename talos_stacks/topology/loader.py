@@ -117,7 +117,6 @@ def _with_install_disks(cluster: Any) -> Any:
 
 
 def cluster_keys(raw: object) -> KeyTree:
-    """Return the keys that a raw cluster may have on its platform."""
     return key_tree(topology_model(_kind(raw)))
 
 

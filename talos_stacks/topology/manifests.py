@@ -21,7 +21,6 @@ SECRET_REFERENCE = re.compile(r"""(?:\{\{\s*)?\bsecret\(\s*["']([A-Za-z][A-Za-z0
 """A secret reference in a chart's values, with or without template braces."""
 
 BUILT_IN_NAMESPACES = frozenset(("default", "kube-system", "kube-public", "kube-node-lease"))
-"""The namespaces that exist in every cluster."""
 INSTALLERS = {"argocd": ("argo-cd", "argocd"), "flux": ("flux2", "flux-system")}
 """The chart that installs each GitOps tool, and the tool's default namespace."""
 
@@ -101,7 +100,6 @@ class Gitops(Model):
 
     @property
     def is_over_ssh(self) -> bool:
-        """Whether the repository needs an SSH key."""
         return self.repository.startswith("ssh:")
 
     @property
@@ -140,5 +138,4 @@ class Manifests(Model):
 
 
 def iter_strings(value: Any, path: Path = ()) -> Iterator[tuple[Path, str]]:
-    """Yield every string in a chart's values, with its path."""
     return ((location, item) for location, item in walk(value, path) if isinstance(item, str))

@@ -60,6 +60,5 @@ def skip() -> NoReturn:
 
 
 Data = dict[str, Any]
-"""Free-form values."""
 TemplateData = Annotated[Data, OutputKind.DATA]
 """Free-form values for patch templates."""

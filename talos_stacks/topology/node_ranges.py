@@ -176,5 +176,4 @@ def is_counted(entry: object, key: str) -> bool:
 
 
 def mapping(value: Any) -> Mapping[str, Any]:
-    """Return ``value`` if it is a mapping, and an empty mapping otherwise."""
     return value if isinstance(value, Mapping) else {}

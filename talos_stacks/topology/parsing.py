@@ -65,11 +65,9 @@ class Draft:
         return frozenset(map(str, value)) if isinstance(value, dict) else frozenset()
 
     def is_replaced(self, loc: Path) -> bool:
-        """Return whether a path, or one of its parents, was removed or replaced."""
         return is_within(loc, *self.replacements)
 
     def contains_replaced(self, loc: Path) -> bool:
-        """Return whether a path, or anything below it, was removed or replaced."""
         return any(is_within(path, loc) for path in self.replacements)
 
     def invalidates(self, pattern: Path) -> bool:

@@ -112,7 +112,6 @@ def _parse_role(raw: object, info: ValidationInfo) -> str:
 
 
 def _parse_custom_role(raw: object) -> str:
-    """Parse the name of an entry under ``roles``."""
     return _parse_role_name(raw)
 
 

@@ -102,11 +102,9 @@ class OrPresetName:
     """Accepts the name of a preset in place of a check, in both validation and the JSON schema."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
-        """Expand a name before validating the check."""
         return no_info_before_validator_function(_expand_name, handler(source))
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        """Allow either a name or the mapping."""
         return {"anyOf": [{"type": "string", "enum": list(get_args(Preset))}, handler(core)]}
 
 

@@ -206,5 +206,4 @@ def _or_null(schema: Schema) -> Schema:
 
 @cache
 def schema_text() -> str:
-    """Return the content of the schema file."""
     return f"{json.dumps(stack_schema(), indent=2)}\n"

@@ -108,7 +108,6 @@ def _require_host_address(address: IPv4Address | IPv6Address) -> None:
 
 
 def _parse_address(raw: object) -> IPv4Address:
-    """Parse an IPv4 address."""
     address = parse_ip(raw)
     if not isinstance(address, IPv4Address):
         reject("is an IPv6 address", "use an IPv4 address")
@@ -132,7 +131,6 @@ def parse_any_network(raw: object) -> IPv4Network | IPv6Network:
 
 
 def _parse_network(raw: object) -> IPv4Network:
-    """Parse an IPv4 network in CIDR notation."""
     network = parse_any_network(raw)
     if not isinstance(network, IPv4Network):
         reject("is an IPv6 network", "use an IPv4 network: nodes are reached over IPv4")
@@ -140,7 +138,6 @@ def _parse_network(raw: object) -> IPv4Network:
 
 
 def _parse_host(raw: object) -> str:
-    """Parse a DNS name or a host IP address."""
     value = text(raw, "a DNS name or an IP address")
     try:
         address = ip_address(value)
@@ -252,11 +249,9 @@ class OneOrMany:
     """Accepts a single value in place of a list, in both validation and the JSON schema."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
-        """Wrap a single value in a list before validating it."""
         return no_info_before_validator_function(_as_list, handler(source))
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        """Allow either a single item or the list."""
         many = handler(core)
         return {"anyOf": [many["items"], many]}
 
@@ -268,12 +263,10 @@ class OrFalse:
         self._section = section
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
-        """Validate any other value as the section."""
         section = handler.generate_schema(self._section | None)
         return no_info_wrap_validator_function(lambda raw, validate: raw if raw is False else validate(raw), section)
 
     def __get_pydantic_json_schema__(self, core: CoreSchema, handler: GetJsonSchemaHandler) -> dict[str, Any]:
-        """Allow either the section or `false`."""
         section, null = handler(core)["anyOf"]
         return {"anyOf": [section, {"const": False, "type": "boolean"}, null]}
 

@@ -70,7 +70,6 @@ class UnknownValues:
         return self.is_in(finding)
 
     def certain(self, findings: Iterable[F]) -> list[F]:
-        """Return the findings that hold whatever the unknown values are."""
         return [finding for finding in findings if not self.affects(finding)]
 
     def mask(self, text: str) -> str:

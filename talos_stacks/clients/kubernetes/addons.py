@@ -55,7 +55,6 @@ def is_cni(pod: PodSpec) -> bool:
 
 
 def is_cloud_controller(pod: PodSpec) -> bool:
-    """Return whether a pod is a cloud controller manager."""
     return _has_image(pod, _CLOUD_CONTROLLERS)
 
 
@@ -120,7 +119,6 @@ class KubeVipSettings:
 
 
 def read_kube_vip(pod_spec: Mapping[str, Any]) -> Iterator[KubeVipSettings]:
-    """Yield the settings of each kube-vip container."""
     for container in pod_spec.get("containers") or ():
         image = ImageRef.parse(str(container.get("image", ""))).repository.rpartition("/")[2]
         if image in _NAMES or container.get("name") in _NAMES:

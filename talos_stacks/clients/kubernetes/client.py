@@ -31,7 +31,6 @@ class Readiness:
 
     @property
     def ready(self) -> bool:
-        """Whether the API server is ready."""
         return self.status == HTTPStatus.OK
 
 

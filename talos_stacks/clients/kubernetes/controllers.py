@@ -71,13 +71,11 @@ class Controller:
 
     @classmethod
     def of(cls, found: Object, group: str = "apps") -> "Controller":
-        """Return the controller that an object with a kind is."""
         metadata = found["metadata"]
         return cls(Reference(found["kind"], metadata.get("namespace", ""), metadata.get("name", ""), group), found)
 
     @property
     def spec(self) -> Object:
-        """The controller's spec."""
         return self.found.get("spec") or {}
 
     @property
@@ -122,7 +120,6 @@ class Controller:
 
     @property
     def reported_available(self) -> int:
-        """How many pods its status reports as ready for `min_ready_seconds`."""
         return self._reported("availableReplicas", "numberAvailable")
 
     @property
@@ -241,7 +238,6 @@ class Pending:
 
 
 def is_workload(reference: Reference) -> bool:
-    """Return whether an object is of a kind that has rollouts."""
     return reference.group == "apps" and reference.kind in _KINDS
 
 

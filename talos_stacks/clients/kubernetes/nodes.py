@@ -101,7 +101,6 @@ def _has_ready_status(status: Mapping[str, Any], *values: str) -> bool:
 
 
 async def nodes(client: Client) -> Iterator[Node]:
-    """Return all Nodes."""
     return map(Node.of, (await client.get(_NODES))["items"])
 
 
@@ -141,7 +140,6 @@ async def last_heartbeat(client: Client, name: str) -> float:
 
 
 async def last_heartbeats(client: Client) -> dict[str, float]:
-    """Return the `last_heartbeat` of each Node that has a Lease, by name."""
     return {lease["metadata"]["name"]: _renew_time(lease) for lease in (await client.get(_LEASES))["items"]}
 
 

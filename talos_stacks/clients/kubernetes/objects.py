@@ -9,7 +9,6 @@ from typing import Any
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
 
 Object = Mapping[str, Any]
-"""A Kubernetes object as JSON."""
 _CREATED_BY_KUBERNETES = frozenset((("ConfigMap", "kube-root-ca.crt"), ("ServiceAccount", "default")))
 _TRANSIENT_KINDS = frozenset(("Endpoints", "Event", "Lease", "PodMetrics"))
 """Kinds that are derived from other objects, or rewritten constantly."""

@@ -24,7 +24,6 @@ def is_talos(manager: str) -> bool:
 
 
 def other_managers(live: Object) -> list[str]:
-    """Return the managers other than Talos that own fields of an object."""
     names = dict.fromkeys(str(entry.get("manager", "")) for entry in _entries(live) if not entry.get("subresource"))
     return [name for name in names if not is_talos(name) and name not in _NON_OWNERS]
 
@@ -77,12 +76,10 @@ TALOS_INVENTORY = "talos-bootstrap-manifests-inventory"
 SECRETS_INVENTORY = "talos-stacks-secrets-inventory"
 """A second inventory in the same format, of the Secrets that talos-stacks writes itself."""
 INVENTORY_ANNOTATION = "config.k8s.io/owning-inventory"
-"""The annotation that names an object's inventory."""
 _RBAC = "rbac.authorization.k8s.io"
 
 
 def inventory_of(live: Object) -> str:
-    """Return the inventory that an object is annotated with, or an empty string."""
     return str((live["metadata"].get("annotations") or {}).get(INVENTORY_ANNOTATION, ""))
 
 

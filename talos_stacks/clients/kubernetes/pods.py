@@ -27,12 +27,10 @@ _PREEMPTION = re.compile(r"(?: no new claims to deallocate,)? preemption: .*")
 
 
 async def all_pods(client: Client) -> list[Pod]:
-    """Return the pods of all namespaces."""
     return [pod async for pod in list_items(client, "/api/v1/pods", _PAGE_SIZE)]
 
 
 async def pods_on(client: Client, node: str) -> list[Pod]:
-    """Return the pods of one Node."""
     listed = (await client.get("/api/v1/pods", fieldSelector=f"spec.nodeName={node}"))["items"]
     return [pod for pod in listed if pod["spec"].get("nodeName") == node]
 
@@ -62,12 +60,10 @@ def failure(pod: Pod) -> str:
 
 
 def is_ready(pod: Pod) -> bool:
-    """Return whether a pod has the condition Ready."""
     return _condition(pod, "Ready").get("status") == "True"
 
 
 def is_serving(pod: Pod) -> bool:
-    """Return whether a pod is ready, and is neither being deleted nor between two crashes."""
     return is_ready(pod) and not pod["metadata"].get("deletionTimestamp") and not is_in_crash_loop(pod)
 
 
@@ -80,7 +76,6 @@ def ready_seconds(pod: Pod) -> float:
 
 
 def age_seconds(pod: Pod) -> float:
-    """Return how long ago a pod was created."""
     return time.time() - datetime.fromisoformat(pod["metadata"]["creationTimestamp"]).timestamp()
 
 
@@ -95,7 +90,6 @@ def is_finished(pod: Pod) -> bool:
 
 
 def is_active(pod: Pod) -> bool:
-    """Return whether a pod is neither finished nor being deleted."""
     return not is_finished(pod) and not pod["metadata"].get("deletionTimestamp")
 
 
@@ -185,7 +179,6 @@ def is_meant_for(spec: Object, node: Node) -> bool:
 
 
 def tolerates(spec: Object, key: str, value: str, effect: str) -> bool:
-    """Return whether a pod spec tolerates a taint."""
     return any(_is_tolerated_by(item, key, value, effect) for item in spec.get("tolerations") or ())
 
 
@@ -251,12 +244,10 @@ _CONNECT_TIMEOUT = 3.0  # seconds; the API server itself tries for 30
 
 
 def is_probe(pod: Pod) -> bool:
-    """Return whether a pod is a probe pod."""
     return (pod["metadata"].get("labels") or {}).get(_LABEL) == _PROBE_NAME
 
 
 async def probes_by_node(client: Client) -> dict[str, Pod]:
-    """Return the probe pods by the names of their Nodes."""
     listed = (await client.get(PODS, labelSelector=f"{_LABEL}={_PROBE_NAME}"))["items"]
     return {pod["spec"]["nodeName"]: pod for pod in listed}
 

@@ -60,7 +60,6 @@ def route_hint(address: str) -> str:
 
 
 def in_use() -> dict[str, str]:
-    """Return a copy of the port forwards, to pass to another process."""
     return dict(_table.forwards)
 
 
@@ -89,18 +88,15 @@ def talos_endpoints(address: str, port: int) -> list[str]:
 
 
 def record_direct(address: str) -> None:
-    """Record that an address has accepted a connection."""
     _table.direct.add(address)
     _table.proxied.pop(address, None)
 
 
 def record_proxied(address: str, endpoint: str) -> None:
-    """Record that a node has answered through an endpoint."""
     _table.proxied[address] = _table.last_endpoint = endpoint
 
 
 def is_proxied(address: str) -> bool:
-    """Return whether the latest connection to a node went through an endpoint."""
     return address in _table.proxied
 
 
@@ -128,7 +124,6 @@ def resolve(address: str, port: int) -> tuple[str, int]:
 
 
 def format_host_port(host: str, port: int) -> str:
-    """Return ``host:port``, with an IPv6 address in brackets."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
@@ -139,5 +134,4 @@ def split_host_port(server: str) -> tuple[str, int]:
 
 
 def url(address: str, port: int) -> str:
-    """Return the HTTPS URL that reaches a port of a node."""
     return f"https://{format_host_port(*resolve(address, port))}"

@@ -31,7 +31,6 @@ class FramingError(ValueError):
 
 
 def data_frames(stream_id: int, payload: bytes) -> bytes:
-    """Return the payload as HTTP/2 DATA frames of one stream."""
     parts = (payload[start : start + MAX_FRAME] for start in range(0, len(payload), MAX_FRAME))
     return b"".join(_FRAME_HEADER.pack(len(part) << 8, 0, stream_id) + part for part in parts)
 
@@ -110,7 +109,6 @@ class NoDetails(StatusDetailsCodecBase):
     """Ignore status details, which Talos does not use. grpclib's codec and Pulumi both define google.rpc.Status."""
 
     def encode(self, status: Status, message: str | None, details: object) -> bytes:
-        """Send no details."""
         return b""
 
     def decode(self, status: Status, message: str | None, data: bytes) -> None:
@@ -164,7 +162,6 @@ class _MergingProtocol(H2Protocol):
             tls._ssl_buffer_view = memoryview(tls._ssl_buffer)
 
     def data_received(self, data: bytes) -> None:
-        """Pass the complete frames on to h2."""
         super().data_received(self._merger.feed(data))
 
 

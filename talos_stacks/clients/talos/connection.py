@@ -155,7 +155,6 @@ class Connection:
         return parts[0]
 
     def error(self, code: Code, message: str, *, hint: str | None = None) -> TalosError:
-        """Return a TalosError for this node."""
         return TalosError(self._node, code, message, hint=hint)
 
     def _require(self, response: Response | None) -> Response:

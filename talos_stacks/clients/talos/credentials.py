@@ -80,7 +80,6 @@ class KubeadmCredentials:
     def of(
         cls, etcd_crt: bytes, etcd_key: bytes, kubernetes_crt: bytes, kubernetes_key: bytes, *, token: str = ""
     ) -> "KubeadmCredentials":
-        """Build it from PEM certificates and keys."""
         return cls(
             CertificateAuthority(etcd_crt, etcd_key), CertificateAuthority(kubernetes_crt, kubernetes_key), token
         )

@@ -40,7 +40,6 @@ _IMAGES: Mapping[Component, Callable[[bytes], str]] = {
 
 
 def version(message: machine_pb2.Version) -> models.Version:
-    """Convert a Version message."""
     return models.Version(
         tag=message.version.tag,
         arch=message.version.arch,
@@ -161,7 +160,6 @@ def _text(tree: Any, *path: str) -> str:
 
 
 def etcd_member(message: machine_pb2.EtcdMember) -> models.EtcdMember:
-    """Convert an EtcdMember message."""
     return models.EtcdMember(
         id=message.id,
         hostname=message.hostname,
@@ -172,7 +170,6 @@ def etcd_member(message: machine_pb2.EtcdMember) -> models.EtcdMember:
 
 
 def etcd_status(message: machine_pb2.EtcdMemberStatus) -> models.EtcdStatus:
-    """Convert an EtcdMemberStatus message."""
     return models.EtcdStatus(
         member_id=message.member_id,
         leader=message.leader,
@@ -199,7 +196,6 @@ def etcd_alarms(messages: Iterable[machine_pb2.EtcdMemberAlarm]) -> tuple[models
 
 
 def disk(message: storage_pb2.Disk) -> models.Disk:
-    """Convert a Disk message."""
     return models.Disk(
         device_name=message.device_name,
         size=message.size,

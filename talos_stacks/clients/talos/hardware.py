@@ -18,7 +18,6 @@ Disk = specs.DiskSpec
 Link = specs.LinkStatusSpec
 VolumeStatus = specs.VolumeStatusSpec
 Links = Mapping[str, Link]
-"""Links by kernel name."""
 MBR = "mbr"
 """The format of a disk with partitions that only the kernel has found. Talos reads only GPT, and reports no format."""
 _ETHERNET = 1
@@ -75,7 +74,6 @@ async def read_volumes(client: Client) -> dict[str, VolumeStatus]:
 
 
 async def read_links(client: Client) -> Links:
-    """Return the links that the kernel has."""
     return await read_specs(client, "network", "LinkStatuses.net", Link)
 
 
@@ -128,7 +126,6 @@ def selector_fields(spec: Disk | Link) -> dict[str, Any]:
 
 
 def describe_volume(status: VolumeStatus) -> str:
-    """Return a volume's phase, with Talos's error if there is one."""
     phase = VolumeStatus.Phase.Name(status.phase) if status.phase in VolumeStatus.Phase.values() else "unknown"
     return f"is in phase {phase.lower()}" + (f": {status.error_message}" if status.error_message else "")
 

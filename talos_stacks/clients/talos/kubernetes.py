@@ -80,5 +80,4 @@ def _current(document: dict[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
 
 
 def _named(entries: list[dict[str, Any]], name: str) -> dict[str, Any]:
-    """Return the kubeconfig entry with this name, or an empty one."""
     return next(iter([entry for entry in entries if entry["name"] == name]), None) or {}

@@ -88,7 +88,6 @@ def arguments(configuration: str) -> Iterator[Argument]:
 
 
 def tag(image: str) -> str:
-    """Return the tag of an image, with or without a digest."""
     return ImageRef.parse(image).tag
 
 

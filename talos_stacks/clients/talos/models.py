@@ -94,7 +94,6 @@ class Service:
 
     @property
     def up(self) -> bool:
-        """Whether the service is running and healthy."""
         return self.state == "Running" and self.healthy is True
 
 

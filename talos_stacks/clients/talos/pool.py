@@ -35,7 +35,6 @@ def has_talos(machine: Addressable) -> bool:
 
 
 def is_retiring(machine: Addressable) -> bool:
-    """Return whether a machine has ``retire`` set."""
     return bool(getattr(machine, "retire", False))
 
 
@@ -87,7 +86,6 @@ class ClientPool:
 
     @property
     def has_kubeadm_credentials(self) -> bool:
-        """Whether the pool has credentials for kubeadm control planes."""
         return self.credentials.kubeadm is not None
 
     def has_settings_of(self, other: "ClientPool") -> bool:

@@ -40,7 +40,6 @@ class StackedEtcd(Client):
         return tuple(_member(member) for member in result.get("members", ()))
 
     async def etcd_status(self) -> EtcdStatus:
-        """Return the status of this member."""
         return _status(await self._call("maintenance/status"))
 
     async def forfeit_leadership(self) -> None:

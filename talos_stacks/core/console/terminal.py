@@ -52,7 +52,6 @@ def keep_whole(line: str, stream: IO[str] | None = None) -> str:
 
 
 def write_message(text: str, stream: IO[str], *, hanging: int = 2) -> None:
-    """Write a message for a person, and end its line."""
     stream.write(f"{wrap(text, stream, hanging=hanging)}\n")
 
 
@@ -72,12 +71,10 @@ def _wrap_line(line: str, columns: int, hanging: int) -> Iterator[str]:
 
 
 def supports_color(stream: IO[str]) -> bool:
-    """Return whether a stream is a terminal, and color is not disabled by NO_COLOR or TERM=dumb."""
     return stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
 
 
 def colorize(text: str, color: str, stream: IO[str] | None = None) -> str:
-    """Return text in a color or style, if the stream (stdout by default) supports that."""
     return f"\x1b[{_COLORS[color]}m{text}\x1b[0m" if text and supports_color(stream or sys.stdout) else text
 
 
@@ -92,7 +89,6 @@ def print_result(text: str = "", *, hanging: int = 2) -> None:
 
 
 def print_lines(lines: Iterable[str]) -> None:
-    """Print each line as a message to stdout."""
     for line in lines:
         print_result(line)
 
@@ -108,17 +104,14 @@ def print_verbatim(text: str) -> None:
 
 
 def warn(text: str) -> None:
-    """Print a warning to stderr."""
     print_progress(f"{colorize('warning:', 'yellow', sys.stderr)} {text}")
 
 
 def print_progress(text: str) -> None:
-    """Print a progress line to stderr."""
     write_message(text, sys.stderr)
 
 
 def print_question(text: str) -> None:
-    """Print a question to stderr, and leave the cursor after it."""
     sys.stderr.write(f"{wrap(text, sys.stderr)} ")
     sys.stderr.flush()
 
@@ -194,7 +187,6 @@ def heading(name: str) -> str:
 
 
 def format_cell(value: Any) -> str:
-    """Format a value for a table cell."""
     if value is None:
         return "unknown"
     return {True: "yes", False: "no"}[value] if isinstance(value, bool) else str(value)

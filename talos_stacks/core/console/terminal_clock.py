@@ -98,11 +98,9 @@ class _WatchedStream:
         self._stream = stream
 
     def write(self, text: str) -> int:
-        """Erase the clock, and write a text."""
         return _clock.write(self._stream, text)
 
     def writelines(self, lines: Iterable[str]) -> None:
-        """Erase the clock, and write lines."""
         self.write("".join(lines))
 
     def __getattr__(self, name: str) -> Any:

@@ -160,7 +160,6 @@ def has_credential(value: str) -> bool:
 
 
 def is_sensitive_name(name: str) -> bool:
-    """Return whether any part of a name suggests a secret."""
     return bool(_SENSITIVE_NAME.search(name))
 
 
@@ -184,7 +183,6 @@ def value_may_be_secret(name: str, value: str) -> bool:
 
 
 def has_secret_kind(text: str) -> bool:
-    """Return whether a text may have a Kubernetes Secret, with or without data."""
     return bool(_SECRET_KIND.search(text))
 
 

@@ -153,12 +153,10 @@ class _MaskedStream:
         self.unmasked = stream
 
     def write(self, text: str) -> int:
-        """Write a text without its secrets."""
         self.unmasked.write(mask(text))
         return len(text)
 
     def writelines(self, lines: Iterable[str]) -> None:
-        """Write lines without their secrets."""
         self.write("".join(lines))
 
     def __getattr__(self, name: str) -> Any:

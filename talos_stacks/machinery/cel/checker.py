@@ -201,7 +201,6 @@ def _parse(tokens: list[str], position: int) -> tuple[Type, int]:
 
 
 def _format_type(kind: Type) -> str:
-    """Format a type for messages."""
     if _is_type_variable(kind):
         return "dyn"
     inner = ", ".join(map(_format_type, _parameters(kind)))
@@ -210,7 +209,6 @@ def _format_type(kind: Type) -> str:
 
 @cache
 def _variables_of(context: Context) -> Mapping[str, Type]:
-    """Return the variables of a context with their types."""
     return {
         name: _parse_type(kind) for group in context.names for kind, names in group.items() for name in names.split()
     }
@@ -218,13 +216,11 @@ def _variables_of(context: Context) -> Mapping[str, Type]:
 
 @cache
 def _fields_of(message: str) -> Mapping[str, Type]:
-    """Return the fields of a message with their types."""
     return {name: _parse_type(kind) for kind, names in _MESSAGES[message].items() for name in names.split()}
 
 
 @cache
 def _overloads_of(context: Context) -> Mapping[str, Sequence[Overload]]:
-    """Return the overloads of each operator and function in a context."""
     overloads: dict[str, list[Overload]] = {}
     for row in context.functions.strip().splitlines():
         names, _, signatures = row.partition(": ")
@@ -250,7 +246,6 @@ class TypeInference:
         self._numbers = count()
 
     def new_variable(self) -> Type:
-        """Return a new type variable."""
         return (str(next(self._numbers)),)
 
     def resolve(self, kind: Type) -> Type:

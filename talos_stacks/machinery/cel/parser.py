@@ -122,7 +122,6 @@ class Expr:
             raise CelError(f"the expression nests more than {CEL_LOOPS} loops")
 
     def walk(self) -> Iterator[Expr]:
-        """Yield this node and all below it."""
         yield self
         for operand in self.operands:
             yield from operand.walk()

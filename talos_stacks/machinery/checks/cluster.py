@@ -11,7 +11,6 @@ AUTHORIZERS = ("Node", "RBAC", "Webhook")
 
 
 def check_cluster(cluster: Values | None, control_plane: bool, problems: Problems) -> None:
-    """Check the ``cluster`` section of a control plane or worker config."""
     if cluster is None:
         problems.error("cluster", "is missing")
         return
@@ -142,7 +141,6 @@ def _check_components(cluster: Values, problems: Problems) -> None:
 
 
 def check_resources(location: str, resources: Values | None, problems: Problems) -> None:
-    """Check a pod's resource requests and limits."""
     for part in ("requests", "limits"):
         for key in get(resources, part) or ():
             if key not in ("memory", "cpu"):

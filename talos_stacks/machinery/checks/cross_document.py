@@ -69,7 +69,6 @@ _MUST_BE_EMPTY = {
 
 
 def check_cross_document(configuration: Configuration, mode: str, problems: Problems) -> None:
-    """Run the checks that involve more than one document."""
     _check_dns(configuration, mode, problems)
     _check_discovery(configuration, problems)
     _check_containers(configuration, problems)
@@ -145,7 +144,6 @@ def _check_control_plane(configuration: Configuration, problems: Problems) -> No
 
 
 def conflicting_fields(kind: str) -> tuple[tuple[str, ...], ...]:
-    """Return the v1alpha1 fields that conflict with a document kind."""
     fields = f"{_MUST_BE_ABSENT.get(kind, '')} {_MUST_BE_EMPTY.get(kind, '')}".split()
     return tuple(tuple(field.split(".")) for field in fields)
 

@@ -27,14 +27,12 @@ def _check_name(values: Values, problems: Problems) -> None:
 
 
 def check_external_manifest(values: Values, problems: Problems) -> None:
-    """Check a KubeExternalManifestConfig."""
     _check_name(values, problems)
     if parse_go_url(values.get("url", "")).scheme not in ("http", "https"):
         problems.error("url", "must be an http or https URL")
 
 
 def check_static_pod(values: Values, problems: Problems) -> None:
-    """Check a KubeStaticPodConfig."""
     _check_name(values, problems)
     require_fields("pod")(values, problems)
 
@@ -47,7 +45,6 @@ def check_component(values: Values, problems: Problems) -> None:
 
 
 def check_api_server(values: Values, problems: Problems) -> None:
-    """Check a KubeAPIServerConfig."""
     check_component(values, problems)
     for argument in sorted(values.get("extraArgs", {})):
         for prefixes, kind in ((_AUTHENTICATION, "KubeAuthenticationConfig"), (_AUTHORIZATION, "KubeAuthorizerConfig")):
@@ -56,7 +53,6 @@ def check_api_server(values: Values, problems: Problems) -> None:
 
 
 def check_proxy(values: Values, problems: Problems) -> None:
-    """Check a KubeProxyConfig."""
     check_component(values, problems)
     if values.get("enabled") is False:
         return
@@ -70,25 +66,21 @@ def check_proxy(values: Values, problems: Problems) -> None:
 
 
 def check_flannel(values: Values, problems: Problems) -> None:
-    """Check a KubeFlannelCNIConfig."""
     require_fields("backendType")(values, problems)
     check_resources("resources", values.get("resources"), problems)
 
 
 def check_kubelet(values: Values, problems: Problems) -> None:
-    """Check a KubeletConfig."""
     require_fields("image")(values, problems)
     check_kubelet_fields("config", values.get("config"), problems)
 
 
 def check_kube_prism(values: Values, problems: Problems) -> None:
-    """Check a KubePrismConfig."""
     if not 1 <= values.get("port", 0) <= _MAX_PORT:
         problems.error("port", f"must be from 1 to {_MAX_PORT}")
 
 
 def check_node(values: Values, problems: Problems) -> None:
-    """Check a KubeNodeConfig."""
     check_node_subnets("nodeIP.validSubnets", get(values, "nodeIP", "validSubnets"), problems)
     names.check_labels("labels", values.get("labels", {}), problems)
     names.check_annotations("annotations", values.get("annotations", {}), problems)
@@ -96,7 +88,6 @@ def check_node(values: Values, problems: Problems) -> None:
 
 
 def check_kube_network(values: Values, problems: Problems) -> None:
-    """Check a KubeNetworkConfig."""
     masks = {4: values.get("nodeCIDRMaskSizeIPv4", 24), 6: values.get("nodeCIDRMaskSizeIPv6", 64)}
     for version, maximum in ((4, 32), (6, 128)):
         if not 1 <= masks[version] <= maximum:
@@ -130,14 +121,12 @@ def _subnet_problem(text: str, masks: dict[int, int]) -> str:
 
 
 def check_kube_cluster(values: Values, problems: Problems) -> None:
-    """Check a KubeClusterConfig."""
     require_fields("clusterName")(values, problems)
     if problem := host_problem(values.get("endpoint", "")):
         problems.error("endpoint", f"is invalid: {problem}")
 
 
 def check_discovery_service(values: Values, problems: Problems) -> None:
-    """Check a DiscoveryServiceConfig."""
     require_fields("name")(values, problems)
     url = parse_go_url(values.get("endpoint", ""))
     if url.scheme not in ("http", "https", "grpc") or not url.hostname:

@@ -179,7 +179,6 @@ def _check_disks(machine: Values, problems: Problems) -> None:
 
 
 def check_node_subnets(location: str, subnets: list[str] | None, problems: Problems) -> None:
-    """Check the subnets from which the kubelet selects the node IP."""
     for subnet in subnets or ():
         if not is_subnet_filter(subnet):
             problems.error(f"{location}:", "is not a valid subnet", value=subnet)

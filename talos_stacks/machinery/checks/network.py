@@ -29,7 +29,6 @@ _RESERVED_TABLES = ("unspec", "default", "main", "local")
 
 
 def _check_hostname(values: Values, problems: Problems) -> None:
-    """Check a HostnameConfig."""
     auto, name = values.get("auto"), values.get("hostname", "")
     if not name and (auto is None or (auto == "off" and not allows_only_auto_off(problems.release))):
         problems.error("", "set auto or hostname", "auto")
@@ -54,14 +53,12 @@ def check_vip(values: Values, problems: Problems) -> None:
 
 
 def _check_hcloud_vip(values: Values, problems: Problems) -> None:
-    """Check an HCloudVIPConfig."""
     check_vip(values, problems)
     if not values.get("apiToken"):
         problems.error("apiToken", "is missing")
 
 
 def _check_static_host(values: Values, problems: Problems) -> None:
-    """Check a StaticHostConfig."""
     if not is_address(values.get("name", ""), zone=True):
         problems.error("name", "must be an IP address")
     if not values.get("hostnames"):
@@ -69,7 +66,6 @@ def _check_static_host(values: Values, problems: Problems) -> None:
 
 
 def _check_time_sync(values: Values, problems: Problems) -> None:
-    """Check a TimeSyncConfig."""
     check_not_negative(values, problems, "bootTimeout")
     if "ntp" in values and "ptp" in values:
         problems.error("", "both ntp and ptp are set; remove one", "ptp")
@@ -79,7 +75,6 @@ def _check_time_sync(values: Values, problems: Problems) -> None:
 
 
 def _check_resolver(values: Values, problems: Problems) -> None:
-    """Check a ResolverConfig."""
     if not checks_resolvers(problems.release):
         return
     host = values.get("hostDNS") or {}
@@ -101,7 +96,6 @@ def _check_resolver(values: Values, problems: Problems) -> None:
 
 
 def check_dhcp(values: Values, problems: Problems) -> None:
-    """Check a DHCPv4Config or DHCPv6Config."""
     if not values.get("name"):
         problems.error("name", "is missing")
     with_duid = values.get("clientIdentifier") == "duid"
@@ -110,7 +104,6 @@ def check_dhcp(values: Values, problems: Problems) -> None:
 
 
 def _check_kubespan_config(values: Values, problems: Problems) -> None:
-    """Check a KubeSpanConfig."""
     if values.get("mtu", _KUBESPAN_MINIMUM_MTU) < _KUBESPAN_MINIMUM_MTU:
         problems.error("mtu", f"must be at least {_KUBESPAN_MINIMUM_MTU}")
     for subnet in (values.get("filters") or {}).get("endpoints", ()):
@@ -147,13 +140,11 @@ def _parse_port_range(port: int | str) -> tuple[int, int]:
 
 
 def _check_blackhole(values: Values, problems: Problems) -> None:
-    """Check a BlackholeRouteConfig."""
     if not is_prefix(values.get("name", "")):
         problems.error("name", "must be a subnet")
 
 
 def _check_routing_rule(values: Values, problems: Problems) -> None:
-    """Check a RoutingRuleConfig."""
     name = values.get("name", "")
     if not (name.isdecimal() and int(name) < 2**32):
         problems.error("name", "must be the rule's numeric priority")
@@ -167,12 +158,10 @@ def _check_routing_rule(values: Values, problems: Problems) -> None:
 
 
 def _check_tcp_probe(values: Values, problems: Problems) -> None:
-    """Check a TCPProbeConfig."""
     _check_probe(values, "endpoint", problems)
 
 
 def _check_http_probe(values: Values, problems: Problems) -> None:
-    """Check an HTTPProbeConfig."""
     _check_probe(values, "url", problems)
     url = parse_go_url(values.get("url", ""))
     if url.text and (url.scheme not in ("http", "https") or not url.hostname):
@@ -200,7 +189,6 @@ def _check_link(values: Values, problems: Problems) -> None:
 
 
 def _check_bond_config(values: Values, problems: Problems) -> None:
-    """Check a BondConfig."""
     if not values.get("links"):
         problems.error("links", "is empty")
     if "bondMode" not in values:
@@ -213,7 +201,6 @@ def _check_bond_config(values: Values, problems: Problems) -> None:
 
 
 def _check_vlan(values: Values, problems: Problems) -> None:
-    """Check a VLANConfig."""
     if not 1 <= values.get("vlanID", 0) <= 4094:
         problems.error("vlanID", "must be from 1 to 4094")
     if not values.get("parent"):
@@ -222,14 +209,12 @@ def _check_vlan(values: Values, problems: Problems) -> None:
 
 
 def _check_vrf(values: Values, problems: Problems) -> None:
-    """Check a VRFConfig."""
     if (table := values.get("table", "unspec")) in _RESERVED_TABLES:
         problems.error("table", f"{table} is reserved")
     _check_link(values, problems)
 
 
 def _check_wireguard(values: Values, problems: Problems) -> None:
-    """Check a WireguardConfig."""
     if not is_wireguard_key(values.get("privateKey", "")):
         problems.error("privateKey", "must be 32 bytes encoded in base64")
     if not 0 <= values.get("listenPort", 0) <= 65535:
@@ -243,7 +228,6 @@ def _check_wireguard(values: Values, problems: Problems) -> None:
 
 
 def _check_veth(values: Values, problems: Problems) -> None:
-    """Check both ends of a VethConfig."""
     for end, end_problems in ((values, problems), (values.get("peer") or {}, problems.nested("peer"))):
         _check_link(end, end_problems)
         if (name := end.get("name", "")) and not _is_link_name(name):
@@ -256,7 +240,6 @@ def _is_link_name(name: str) -> bool:
 
 
 def _check_alias(values: Values, problems: Problems) -> None:
-    """Check a LinkAliasConfig."""
     name = values.get("name", "")
     prefix, percent, suffix = name.partition("%")
     if not name:
@@ -267,7 +250,6 @@ def _check_alias(values: Values, problems: Problems) -> None:
 
 
 def _check_bgp(values: Values, problems: Problems) -> None:
-    """Check a BGPInstanceConfig."""
     for key in ("name", "localASN"):
         if not values.get(key):
             problems.error(key, "is missing")

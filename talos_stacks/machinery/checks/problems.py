@@ -19,7 +19,6 @@ _SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-
 _NAME = re.compile(r"([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9]")
 _DNS = re.compile(r"[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*[._]?")
 TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-"""The valid taint effects."""
 _RESERVED = ("talos.dev/owned-labels", "talos.dev/owned-annotations", "talos.dev/owned-taints")
 _ANNOTATIONS_LIMIT = 256 * 1024
 _NAME_LIMIT = 63
@@ -136,7 +135,6 @@ def is_subnet_filter(text: str) -> bool:
 
 
 def has_port(text: str) -> bool:
-    """Return whether a string has the form host:port."""
     host, colon, port = text.rpartition(":")
     return bool(colon and port is not None and (":" not in host or (host.startswith("[") and host.endswith("]"))))
 
@@ -147,7 +145,6 @@ def is_subdomain(name: str) -> bool:
 
 
 def label_key_problem(key: str) -> str:
-    """Return the problem with a label, annotation or taint key, or an empty string."""
     prefix, slash, name = key.rpartition("/")
     if "/" in prefix:
         return "has more than one slash"
@@ -159,14 +156,12 @@ def label_key_problem(key: str) -> str:
 
 
 def _value_problem(value: str) -> str:
-    """Return the problem with a label or taint value, or an empty string."""
     if not value or (len(value) <= _NAME_LIMIT and _NAME.fullmatch(value)):
         return ""
     return f"must be at most {_NAME_LIMIT} letters, digits, -, _ and ."
 
 
 def check_labels(location: str, labels: dict[str, str], problems: Problems) -> None:
-    """Check the labels of a node."""
     for key in sorted(labels):
         for text, problem in ((key, label_key_problem(key)), (labels[key], _value_problem(labels[key]))):
             if problem:
@@ -174,7 +169,6 @@ def check_labels(location: str, labels: dict[str, str], problems: Problems) -> N
 
 
 def check_annotations(location: str, annotations: dict[str, str], problems: Problems) -> None:
-    """Check the annotations of a node."""
     for key in sorted(annotations):
         if problem := label_key_problem(key):
             problems.error(f"{location}:", problem, value=key)
@@ -200,7 +194,6 @@ def check_taints(location: str, taints: dict[str, str], problems: Problems) -> N
 
 
 def is_dns_name(name: str) -> bool:
-    """Return whether a name is a valid DNS name."""
     return bool(name and len(name) - name.count(".") <= 255 and _DNS.fullmatch(name))
 
 

@@ -46,7 +46,6 @@ _IMAGE = re.compile(
 
 
 def _check_registry_mirror(values: Values, problems: Problems) -> None:
-    """Check a RegistryMirrorConfig."""
     require_name(values, problems)
     for index, endpoint in enumerate(values.get("endpoints", ())):
         url = endpoint.get("url", "")
@@ -57,14 +56,12 @@ def _check_registry_mirror(values: Values, problems: Problems) -> None:
 
 
 def _check_registry_auth(values: Values, problems: Problems) -> None:
-    """Check a RegistryAuthConfig."""
     require_name(values, problems)
     if sum(bool(values.get(key)) for key in ("username", "identityToken", "auth")) > 1:
         problems.error("", "use only one of username with password, auth, identityToken", "auth")
 
 
 def _check_registry_tls(values: Values, problems: Problems) -> None:
-    """Check a RegistryTLSConfig."""
     require_name(values, problems)
     if values.get("ca") and (problem := certificate_problem(values["ca"])):
         problems.error("ca", problem)
@@ -79,7 +76,6 @@ def _check_registry_tls(values: Values, problems: Problems) -> None:
 
 
 def _check_extension_service(values: Values, problems: Problems) -> None:
-    """Check an ExtensionServiceConfig."""
     files = values.get("configFiles", [])
     require_name(values, problems)
     if not files and not values.get("environment"):
@@ -91,20 +87,17 @@ def _check_extension_service(values: Values, problems: Problems) -> None:
 
 
 def _check_environment(values: Values, problems: Problems) -> None:
-    """Check an EnvironmentConfig."""
     for name in values.get("variables", {}):
         if not re.fullmatch("[A-Za-z_][A-Za-z0-9_]*", name):
             problems.error("", "is not a valid environment variable name", "variables", name, value=name)
 
 
 def _check_event_sink(values: Values, problems: Problems) -> None:
-    """Check an EventSinkConfig."""
     if not has_port(values.get("endpoint", "")):
         problems.error("endpoint", "must have the form host:port")
 
 
 def _check_kmsg_log(values: Values, problems: Problems) -> None:
-    """Check a KmsgLogConfig."""
     require_name(values, problems)
     if not values.get("url"):
         problems.error("url", "is missing")
@@ -115,7 +108,6 @@ def _check_kmsg_log(values: Values, problems: Problems) -> None:
 
 
 def _check_oom(values: Values, problems: Problems) -> None:
-    """Check an OOMConfig."""
     for key, context in (("triggerExpression", OOM_TRIGGER), ("cgroupRankingExpression", OOM_RANKING)):
         if values.get(key) and (problem := expression_problem(values[key], context, problems.release)):
             problems.error(f"{key}:", problem)
@@ -123,14 +115,12 @@ def _check_oom(values: Values, problems: Problems) -> None:
 
 
 def _check_watchdog(values: Values, problems: Problems) -> None:
-    """Check a WatchdogTimerConfig."""
     if not values.get("device"):
         problems.error("device", "is missing")
     check_at_least(values, problems, "timeout", _WATCHDOG_MINIMUM)
 
 
 def _check_siderolink(values: Values, problems: Problems) -> None:
-    """Check a SideroLinkConfig."""
     if not values.get("apiUrl"):
         problems.error("apiUrl", "is missing")
         return
@@ -140,7 +130,6 @@ def _check_siderolink(values: Values, problems: Problems) -> None:
 
 
 def _check_image_verification(values: Values, problems: Problems) -> None:
-    """Check an ImageVerificationConfig."""
     for index, rule in enumerate(values.get("rules", ())):
         _check_image_rule(rule, problems.nested(f"rules[{index}]"))
 
@@ -186,7 +175,6 @@ def _matches_nothing(pattern: str) -> bool:
 
 
 def _check_etc_file(values: Values, problems: Problems) -> None:
-    """Check an EtcFileConfig."""
     name = values.get("name", "")
     if not name or name.startswith((".", "/")) or normpath(name).startswith("../") or normpath(name) == "..":
         problems.error("name", "must be a path relative to /etc")
@@ -195,13 +183,11 @@ def _check_etc_file(values: Values, problems: Problems) -> None:
 
 
 def _check_kernel_parameters(values: Values, problems: Problems) -> None:
-    """Check a SysctlConfig or a SysfsConfig."""
     if "" in values.get("params", {}):
         problems.error("params:", "a key is empty")
 
 
 def _check_unattended_install(values: Values, problems: Problems) -> None:
-    """Check an UnattendedInstallConfig."""
     if not get(values, "installer", "image"):
         problems.warn("installer.image", "is missing; only Image Factory boot images can install without it")
     match = get(values, "provisioning", "diskSelector", "match")
@@ -209,7 +195,6 @@ def _check_unattended_install(values: Values, problems: Problems) -> None:
 
 
 def _check_container(values: Values, problems: Problems) -> None:
-    """Check a ContainerConfig."""
     name = values.get("name", "")
     if not re.fullmatch(f"[a-z0-9-]{{1,{_NAME_LENGTH}}}", name):
         problems.error("name", f"must be 1 to {_NAME_LENGTH} lowercase letters, digits and hyphens")
@@ -308,7 +293,6 @@ def _check_dependencies(spec: Values, name: str, problems: Problems) -> None:
 
 
 def _check_cri_customization(values: Values, problems: Problems) -> None:
-    """Check a CRICustomizationConfig."""
     name = values.get("name", "")
     if problem := label_key_problem(name):
         problems.error("name", problem, value=name)
@@ -317,7 +301,6 @@ def _check_cri_customization(values: Values, problems: Problems) -> None:
 
 
 def _check_base_runtime_spec(values: Values, problems: Problems) -> None:
-    """Check a CRIBaseRuntimeSpecConfig."""
     check_runtime_spec(values.get("overrides"), problems.nested("overrides"))
 
 

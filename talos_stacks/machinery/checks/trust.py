@@ -14,7 +14,6 @@ _NEWER_ROLES = ("os:image:verifier", "os:meta:writer")
 
 
 def check_roles(location: str, roles: list[str], problems: Problems) -> None:
-    """Check Talos API roles."""
     valid = (*_ROLES, *(_NEWER_ROLES if has_verifier_and_meta_roles(problems.release) else ()))
     for role in roles:
         if role not in valid:
@@ -34,21 +33,18 @@ def check_ca(values: Values, problems: Problems) -> None:
 
 
 def check_aggregator_ca(values: Values, problems: Problems) -> None:
-    """Check a KubeAggregatorCAConfig."""
     check_ca(values, problems)
     if "issuingCA" not in values:
         problems.error("issuingCA", "is missing")
 
 
 def check_service_account(values: Values, problems: Problems) -> None:
-    """Check a KubeServiceAccountConfig."""
     if problem := key_problem(get(values, "issuer", "privateKey") or "", typed=False):
         problems.error("issuer.privateKey", problem)
     require_fields("issuer.issuerURL")(values, problems)
 
 
 def check_authorizer(values: Values, problems: Problems) -> None:
-    """Check a KubeAuthorizerConfig."""
     require_fields("name")(values, problems)
     kind = values.get("type", "")
     if kind not in AUTHORIZERS:
@@ -60,7 +56,6 @@ def check_authorizer(values: Values, problems: Problems) -> None:
 
 
 def check_api_access(values: Values, problems: Problems) -> None:
-    """Check a KubeTalosAPIAccessConfig."""
     if not values.get("allowedRoles"):
         problems.warn("allowedRoles", "is empty, so no access is granted")
     check_roles("allowedRoles", values.get("allowedRoles", ()), problems)

@@ -103,7 +103,6 @@ def _check_trim_and_scrub(values: Values, problems: Problems) -> None:
 
 
 def _check_user_volume(values: Values, problems: Problems) -> None:
-    """Check a UserVolumeConfig."""
     _check_name(values, problems)
     kind = values.get("volumeType", "partition")
     if kind == "directory":
@@ -138,7 +137,6 @@ def _check_raw_volume(values: Values, problems: Problems) -> None:
 
 
 def _check_system_volume(values: Values, problems: Problems) -> None:
-    """Check a VolumeConfig."""
     name = values.get("name", "")
     valid = _SYSTEM_VOLUMES + (_MOVABLE_VOLUMES if has_movable_volumes(problems.release) else ())
     if name not in valid:
@@ -162,7 +160,6 @@ def _check_system_volume(values: Values, problems: Problems) -> None:
 
 
 def _check_existing_volume(values: Values, problems: Problems) -> None:
-    """Check an ExistingVolumeConfig."""
     _check_name(values, problems, limited=False)
     match = get(values, "discovery", "volumeSelector", "match")
     check_match(match, "discovery.volumeSelector.match", VOLUME, problems)
@@ -170,7 +167,6 @@ def _check_existing_volume(values: Values, problems: Problems) -> None:
 
 
 def _check_external_volume(values: Values, problems: Problems) -> None:
-    """Check an ExternalVolumeConfig."""
     _check_name(values, problems)
     kind = values.get("filesystemType", "none")
     if kind != "virtiofs":
@@ -180,7 +176,6 @@ def _check_external_volume(values: Values, problems: Problems) -> None:
 
 
 def _check_zswap(values: Values, problems: Problems) -> None:
-    """Check a ZswapConfig."""
     if not 0 <= values.get("maxPoolPercent", 0) <= 100:
         problems.error("maxPoolPercent", "must be from 0 to 100")
 
@@ -196,19 +191,16 @@ def _check_members(values: Values, problems: Problems) -> None:
 
 
 def _check_volume_group(values: Values, problems: Problems) -> None:
-    """Check an LVMVolumeGroupConfig."""
     _check_lvm_name(values, _LVM_NAME_LENGTH, problems)
     _check_members(values, problems)
 
 
 def _check_raid_array(values: Values, problems: Problems) -> None:
-    """Check a RAIDArrayConfig."""
     _check_lvm_name(values, _ARRAY_NAME_LENGTH, problems)
     _check_members(values, problems)
 
 
 def _check_logical_volume(values: Values, problems: Problems) -> None:
-    """Check an LVMLogicalVolumeConfig."""
     _check_lvm_name(values, _LVM_NAME_LENGTH, problems)
     kind = values.get("type", "linear")
     for key, (kinds, minimum) in _RAID_FIELDS.items():

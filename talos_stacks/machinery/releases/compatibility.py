@@ -37,7 +37,6 @@ class KubernetesRange:
         return f"{self.kubernetes_from} to {self.kubernetes_to}"
 
     def can_run(self, kubernetes: Version) -> bool:
-        """Return whether this Talos version supports a Kubernetes version."""
         return self.kubernetes_from <= kubernetes.contract <= self.kubernetes_to
 
 

@@ -93,7 +93,6 @@ class ImageRef:
 
     @property
     def name(self) -> str:
-        """The last part of the repository."""
         return self.repository.rpartition("/")[2]
 
 

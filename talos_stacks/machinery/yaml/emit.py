@@ -107,7 +107,6 @@ class Verbatim(str):
 
 
 def dump(documents: list[Any]) -> str:
-    """Serialize documents as multi-document YAML."""
     return "---\n".join(_format_document(document) for document in documents)
 
 

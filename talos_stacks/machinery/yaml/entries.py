@@ -156,7 +156,6 @@ class Entry:
         return entry.retained_items if entry else ()
 
     def walk(self) -> Iterator["Entry"]:
-        """Yield this entry and all of its descendants, in document order."""
         pending = [self]
         while pending:
             entry = pending.pop()

@@ -64,7 +64,6 @@ def duplicate_keys(node: MappingNode, path: Path = ()) -> list[ConfigProblem]:
 
 
 def is_merge(key: Node) -> bool:
-    """Return whether a key is the YAML merge key ``<<``."""
     return isinstance(key, ScalarNode) and key.value == "<<" and key.tag == PLAIN and not alias_of(key)
 
 

@@ -41,7 +41,6 @@ def line(node: Node) -> int:
 
 
 def node_error(node: Node, message: str) -> ConfigError:
-    """Return an error at the line of a node."""
     return ConfigError(ConfigProblem(message, line=line(node)))
 
 

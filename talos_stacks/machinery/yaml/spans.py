@@ -28,31 +28,25 @@ class Span:
 
     @property
     def is_list(self) -> bool:
-        """Whether the value is a list."""
         return isinstance(self.event, yaml.SequenceStartEvent)
 
     @property
     def is_collection(self) -> bool:
-        """Whether the value is a list or a map, rather than a scalar or an alias."""
         return isinstance(self.event, yaml.CollectionStartEvent)
 
     @property
     def is_flow(self) -> bool:
-        """Whether the value is a list or a map in brackets."""
         return self.is_collection and bool(self.event.flow_style)
 
     @property
     def is_alias(self) -> bool:
-        """Whether the value refers to an anchor."""
         return isinstance(self.event, yaml.AliasEvent)
 
     @property
     def has_anchor(self) -> bool:
-        """Whether the value is an alias, or has an anchor."""
         return bool(self.event.anchor)
 
     def walk(self) -> Iterator["Span"]:
-        """Yield this value and all of its descendants, in text order."""
         yield self
         for child in self.children:
             yield from child.walk()

@@ -186,7 +186,6 @@ def check_node_network(topology: Topology) -> Iterator[Finding]:
 
 
 def node_addresses(topology: Topology) -> Iterator[tuple[Path, IPv4Address | IPv6Address, Node]]:
-    """Yield each node's primary link addresses, with their path and node."""
     for index, node in enumerate(topology.nodes):
         yield from ((_address_path(index), address, node) for address in node.addresses)
 
@@ -428,6 +427,5 @@ def _destinations(topology: Topology) -> Iterator[tuple[Path, AnyNetwork]]:
 
 
 def _link_and_vlans(loc: Path, link: OtherLink) -> Iterator[tuple[Path, Addressed]]:
-    """Yield a link and its VLANs, each with its path."""
     yield loc, link
     yield from (((*loc, "vlans", position), vlan) for position, vlan in enumerate(link.vlans))

@@ -74,7 +74,6 @@ def check_image_versions(topology: Topology) -> Iterator[Finding]:
 
 
 def _releases(topology: Topology) -> Iterator[tuple[Path, Version]]:
-    """Yield every Talos version in the stack file, with its path."""
     yield ("versions", "talos"), topology.versions.talos
     for name, image in topology.images.items():
         if image.talos:

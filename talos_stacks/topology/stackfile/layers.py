@@ -52,7 +52,6 @@ class Layer:
     """The keys that have nothing after their colon."""
 
     def finding(self, path: Path, message: str, hint: str) -> Finding:
-        """Return a finding at a value of this file."""
         return Finding(Location(self.file, self.lines.get(path), path), message, hint)
 
 
@@ -189,7 +188,6 @@ class MergedCluster:
 
 
 def has_extends(cluster: object) -> bool:
-    """Return whether a raw cluster has yet to be merged."""
     return EXTENDS in mapping(cluster)
 
 

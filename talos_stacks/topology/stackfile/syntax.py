@@ -153,7 +153,6 @@ def _number_hint(loc: Path, entry: Entry, shown: str) -> str:
 
 
 def _json_number(number: float) -> int | float:
-    """Convert a number without a fractional part to an integer, as JSON does."""
     return int(number) if float(number).is_integer() else number
 
 
@@ -173,7 +172,6 @@ class InvalidKeysError(StackFileError):
 
 @contextmanager
 def yaml_errors(file: str) -> Iterator[None]:
-    """Turn the parser's ConfigError into a StackFileError."""
     try:
         yield
     except ConfigError as error:

@@ -87,7 +87,6 @@ def _write(file: Path, into: Path) -> Path:
 
 
 def main() -> int:
-    """Regenerate the ``gen`` package and delete stale modules."""
     generated = generate(GENERATED)
     for stale in {*GENERATED.glob("*_pb2.py*"), *GENERATED.glob("*_grpc.py")} - set(generated):
         stale.unlink()

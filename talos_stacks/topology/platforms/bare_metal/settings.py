@@ -149,7 +149,6 @@ class BareMetalNode(Node):
 
 
 def bmc_of(node: Node) -> Bmc | None:
-    """Return the BMC of a node on any platform."""
     return node.bmc if isinstance(node, BareMetalNode) else None
 
 

@@ -137,7 +137,6 @@ class ServerGroups(Model):
     """The policy for workers. By default, they share hosts only if there are not enough."""
 
     def policy_of(self, machine_type: MachineType) -> Policy:
-        """Return the policy for a machine type."""
         return self.controlplane if machine_type == "controlplane" else self.worker
 
 

@@ -30,9 +30,7 @@ Skylake-Server-noTSX-IBRS Skylake-Server-v4 Skylake-Server-v5 Westmere Westmere-
 _CPUS = tuple(_CPU_NAMES.split())
 """The other CPU types that both Proxmox VE and its provider accept."""
 _CUSTOM_CPU = "custom-.+"
-"""A custom CPU model defined in Proxmox VE."""
 _MAX_SERIAL_LENGTH = 20
-"""The maximum length of a disk serial number."""
 EPHEMERAL = "EPHEMERAL"
 """The name of the disk for /var among a VM's disks. No volume can have it, because their names are lowercase."""
 _SLOTS = tuple(f"hostpci{number}" for number in range(16))
@@ -159,7 +157,6 @@ def key_of(name: str) -> Path:
 
 
 def vm_tags(cluster: str, role: str) -> set[str]:
-    """Return the tags that every VM gets."""
     return {"talos", cluster, role}
 
 

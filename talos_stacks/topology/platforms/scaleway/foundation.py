@@ -370,7 +370,6 @@ def load_foundation(raw: object) -> Foundation:
 
 
 def foundation_warnings(foundation: Foundation) -> list[Finding]:
-    """Return the warnings about a valid foundation."""
     return [finding for rule in RULES if rule.warning for finding in rule.check(foundation)]
 
 

@@ -112,12 +112,10 @@ def volume_entries(node: ScalewayNode) -> list[tuple[str, Path, BlockVolume]]:
 
 
 def region_of(zone: str) -> str:
-    """Return the region that a zone is in."""
     return zone.rpartition("-")[0]
 
 
 def is_zone_name(name: str) -> bool:
-    """Return whether a name has the form of a Scaleway zone."""
     return re.fullmatch(_ZONE, name) is not None
 
 
@@ -164,7 +162,6 @@ class PlacementGroups(Model):
     """The mode for workers. By default, they share hosts only if there are not enough."""
 
     def mode_of(self, machine_type: MachineType) -> Policy:
-        """Return the mode for a machine type."""
         return self.controlplane if machine_type == "controlplane" else self.worker
 
 
