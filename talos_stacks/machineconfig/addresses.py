@@ -8,7 +8,6 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6
 
 
 def parse_interface(value: object) -> IPv4Interface | IPv6Interface | None:
-    """Parse an address with its prefix length."""
     return _parse_interface(str(value))
 
 

@@ -61,7 +61,6 @@ def render_settings(topology: Topology, name: str) -> dict[str, str]:
 
 
 def with_header(topology: Topology, name: str, text: str, skipped: SkippedHooks | None = None) -> str:
-    """Return a rendered chart with its header, ready to be stored."""
     header_fields = render_settings(topology, name)
     if skipped:
         header_fields[_SKIPPED] = _on_one_line(skipped.hooks)
@@ -71,18 +70,15 @@ def with_header(topology: Topology, name: str, text: str, skipped: SkippedHooks 
 
 
 def is_rendered(stored: str) -> bool:
-    """Return whether a file was written by ``talos-stacks manifests update``."""
     return stored.startswith(_HEADER_START)
 
 
 def without_header(stored: str) -> str:
-    """Return a stored chart without its header."""
     match = _HEADER.match(stored)
     return stored[match.end() :] if match else stored
 
 
 def read_header(stored: str) -> dict[str, str]:
-    """Return the fields of a stored chart's header."""
     header = _HEADER.match(stored)
     return dict(_HEADER_FIELD.findall(header[0])) if header else {}
 
@@ -121,7 +117,6 @@ def check_stale(topology: Topology, name: str, stored: str | None) -> Iterator[F
 
 
 def with_placeholders(values: Any) -> Any:
-    """Return a chart's values for helm, with a placeholder in place of each secret reference."""
     return map_strings(lambda text: SECRET_REFERENCE.sub(lambda match: placeholder(match[1]), text), values)
 
 

@@ -31,7 +31,6 @@ class Port:
     purpose: str
 
     def __str__(self) -> str:
-        """Return a text such as ``6081/udp (Geneve)``."""
         return f"{self.number}/{self.protocol} ({self.purpose})"
 
 
@@ -43,7 +42,6 @@ class CiliumSettings:
 
     @classmethod
     def of(cls, item: Mapping[str, Any]) -> "CiliumSettings | None":
-        """Return the settings in a Kubernetes object, or None if it is not cilium-config."""
         if item.get("kind") != "ConfigMap" or get(item, "metadata", "name") != CONFIG_MAP:
             return None
         data = item.get("data")
@@ -51,7 +49,6 @@ class CiliumSettings:
 
     @classmethod
     def first_in(cls, objects: Iterable[Mapping[str, Any]]) -> "CiliumSettings | None":
-        """Return the settings of the first cilium-config among Kubernetes objects, or None."""
         return next(filter(None, map(cls.of, objects)), None)
 
     @property
@@ -61,7 +58,6 @@ class CiliumSettings:
 
     @property
     def replaces_kube_proxy(self) -> bool:
-        """Whether Cilium forwards the traffic of all Services."""
         return self._text("kube-proxy-replacement") in ("true", "strict")
 
     @property
@@ -76,12 +72,10 @@ class CiliumSettings:
 
     @property
     def has_ipsec(self) -> bool:
-        """Whether the traffic between nodes is ESP."""
         return self._is_on("enable-ipsec")
 
     @property
     def has_wireguard(self) -> bool:
-        """Whether WireGuard encrypts the traffic between nodes."""
         return self._is_on("enable-wireguard")
 
     @property
@@ -186,5 +180,4 @@ class CiliumSettings:
 
 
 def is_within(network: Network, others: Iterable[Network]) -> bool:
-    """Return whether one of ``others`` contains the whole network."""
     return any(network.network_address in other and network.broadcast_address in other for other in others)

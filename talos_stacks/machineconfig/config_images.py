@@ -54,7 +54,6 @@ def with_kubernetes_images(config: str, images: Mapping[str, str]) -> str:
 
 
 def differ_by_images_only(old: str, new: str) -> bool:
-    """Return whether two configs differ at most in images that the upgrades of Talos and Kubernetes roll out."""
     return old == new or _without_images(old) == _without_images(new)
 
 

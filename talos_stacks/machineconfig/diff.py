@@ -50,14 +50,12 @@ class Change:
 
     @property
     def kind(self) -> str:
-        """``removed``, ``changed`` or ``added``."""
         if self.new is MISSING:
             return "removed"
         return "added" if self.old is MISSING else "changed"
 
     @property
     def location(self) -> ConfigPath:
-        """The document and the path."""
         return ConfigPath(self.document, self.path)
 
 
@@ -151,7 +149,6 @@ def _diff_lists(title: str, path: Path, old: list[Any], new: list[Any]) -> Itera
 
 
 def _is_same_shape(old: Any, new: Any) -> bool:
-    """Return whether two values can be diffed in place, rather than reported as a removal and an addition."""
     kinds = [next((kind for kind in (dict, list) if isinstance(unredacted(side), kind)), None) for side in (old, new)]
     return kinds[0] is kinds[1]
 
@@ -258,13 +255,11 @@ class ComparableConfig:
 
     documents: Documents = field(repr=False)
     redacted: Documents = field(repr=False)
-    """The documents with their secrets redacted."""
     secret_paths: frozenset[DocumentPath] = frozenset()
     """The locations of values that derive from a secret of the stack."""
 
 
 def with_secret_paths(rendered: Documents, secret_paths: frozenset[DocumentPath]) -> ComparableConfig:
-    """Prepare a rendered machine config, given the locations of its secrets."""
     return ComparableConfig(rendered, redact_rendered(rendered, secret_paths), secret_paths)
 
 
@@ -282,7 +277,6 @@ def comparable_pair(
 
 
 def format_change(change: Change) -> str:
-    """Format a change as its sign, its path and the values that are safe to show."""
     return f"{SIGNS[change.kind]} {change.location}{_format_values(change)}"
 
 

@@ -17,7 +17,6 @@ DISK_TYPE_CEL = {
     "nvme": 'disk.transport == "nvme"',
     "sd": 'disk.transport == "mmc"',
 }
-"""The CEL expression for each disk type."""
 REAL_DISK_CEL = 'disk.transport != ""'
 """The condition with which Talos keeps loop devices out of an install disk selector."""
 EPHEMERAL_LIMIT_HINT = (
@@ -73,7 +72,6 @@ class VolumeSettings:
 
     @property
     def is_on_system_disk(self) -> bool:
-        """Whether its selector asks for the system disk."""
         return re.search(r"(?<!!)system_disk", self.selector) is not None
 
     def grown_size(self, available: int) -> int:
@@ -172,7 +170,6 @@ def _volume(name: str, values: Mapping[str, Any], keys: list[Mapping[str, Any]])
 
 
 def _is_sealed_to_secure_boot(key: Mapping[str, Any]) -> bool:
-    """Without options, Talos binds a TPM key to that state (EncryptionKeyTPM.PCRs)."""
     options = get(key, "tpm", "options")
     return get(key, "tpm") is not None and (options is None or _SECURE_BOOT_PCR in (options.get("pcrs") or ()))
 

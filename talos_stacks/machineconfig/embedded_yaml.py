@@ -52,7 +52,6 @@ def has_only_yaml_characters(text: str) -> bool:
 
 
 def quoted(value: str) -> str:
-    """Quote a string so that it is valid in both JSON and YAML."""
     return _NOT_IN_YAML.sub(lambda match: f"\\u{ord(match[0]):04x}", json.dumps(value, ensure_ascii=False))
 
 
@@ -63,7 +62,6 @@ def properties_of(source: str) -> str:
 
 
 def holds_yaml(path: Path) -> bool:
-    """Return whether the text at a path of a Kubernetes object is YAML again."""
     return bool(path) and bool(_YAML_KEY.fullmatch(str(path[-1])))
 
 

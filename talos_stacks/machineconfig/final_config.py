@@ -218,12 +218,10 @@ class FinalConfig:
 
     @cached_property
     def talos(self) -> Version:
-        """The node's Talos version."""
         return self.topology.talos_of(self.node)
 
     @cached_property
     def facts(self) -> NodeFacts:
-        """The values that the topology implies for the node."""
         return NodeFacts(self.topology, self.node)
 
     @cached_property
@@ -257,7 +255,6 @@ class FinalConfig:
 
     @cached_property
     def documents(self) -> Documents:
-        """The values of each document, by title."""
         return values_by_title(self.configuration)
 
     def source_of(self, path: Path, title: str = "") -> str:
@@ -278,14 +275,12 @@ class FinalConfig:
         return Finding(location, message, hint, value=value)
 
     def from_problem(self, problem: ConfigProblem) -> Finding:
-        """Convert a Talos validation problem to a finding, keeping Talos's message."""
         hint = "fix the patch, or the stack file key that the patch reads"
         title = problem.document or MAIN
         finding = self._finding(problem.message, hint, title, problem.path, problem.value)
         return replace(finding, also=((problem.subject,),)) if problem.subject else finding
 
     def is_about_placeholder(self, finding: Finding) -> bool:
-        """Return whether a finding is about a secret placeholder, whose real value is unknown."""
         for patch in self.patches:
             if patch.file == finding.location.file and patch.is_secret:
                 rows = enumerate(patch.text.split("\n"), 1)

@@ -38,11 +38,9 @@ class NetworkRule:
     subnets: tuple[tuple[Span, Span | None], ...]
 
     def covers_port(self, port: int, protocol: str) -> bool:
-        """Return whether the rule applies to a port."""
         return self.protocol == protocol and any(port in ports for ports in self.ports)
 
     def allows(self, client: Span) -> bool:
-        """Return whether the rule's subnets contain the whole client network."""
         return any(_within(client, subnet) and not _overlap(client, excluded) for subnet, excluded in self.subnets)
 
 
@@ -60,11 +58,9 @@ class RuleSet:
         return _read_rules(*config.of_kind(RULE_KIND), blocks=blocks)
 
     def rules_for(self, ports: Sequence[int], protocol: str) -> list[NetworkRule]:
-        """Return the rules that cover any of the ports."""
         return [rule for rule in self.rules if any(rule.covers_port(port, protocol) for port in ports)]
 
     def accepts(self, client: Span, port: int, protocol: str) -> bool:
-        """Return whether the whole client network can reach a port."""
         allowed = [rule.allows(client) for rule in self.rules if rule.covers_port(port, protocol)]
         return any(allowed) if self.blocks else all(allowed)
 
@@ -113,13 +109,11 @@ def is_between(applied: IngressEntries, running: IngressEntries, desired: Ingres
 
 @lru_cache(maxsize=4096)
 def network_span(text: str) -> Span:
-    """Return the span of a network in CIDR notation."""
     network = ip_network(text, strict=False)
     return network.version, int(network.network_address), int(network.broadcast_address)
 
 
 def address_span(address: IPv4Address | IPv6Address) -> Span:
-    """Return the span of a single address."""
     return address.version, int(address), int(address)
 
 

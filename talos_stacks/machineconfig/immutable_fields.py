@@ -134,7 +134,6 @@ class ImmutableChange:
 
     @property
     def is_encryption_key(self) -> bool:
-        """Whether the field is a key for encryption at rest."""
         return self.setting[-1] in ENCRYPTION_KEYS or self.setting[0] == ENCRYPTION_KIND
 
     @property
@@ -146,12 +145,10 @@ class ImmutableChange:
 
     @property
     def is_of_volume(self) -> bool:
-        """Whether the field belongs to an existing volume."""
         return self.setting[0] in (*_VOLUMES, *_READ_AT_CREATION)
 
     @property
     def is_cluster_wide(self) -> bool:
-        """Whether the field belongs to the cluster, and not to one node."""
         return self.setting[0] in ("cluster", ENCRYPTION_KIND)
 
     def __str__(self) -> str:
@@ -171,7 +168,6 @@ def is_rotated(setting: Path, topology: Topology) -> bool:
 
 
 def changed_bootstrap_fields(old_text: str, new_text: str) -> tuple[ImmutableChange, ...]:
-    """Return the changed read-once fields between two configs of one node."""
     sides = parse_pair(old_text, new_text)
     return immutable_changes(*sides) if sides else ()
 
@@ -187,7 +183,6 @@ def parse_pair(old_text: str, new_text: str) -> tuple[Documents, Documents] | No
 
 
 def immutable_changes(old: Documents, new: Documents) -> tuple[ImmutableChange, ...]:
-    """Return the changed read-once fields between two parsed configs."""
     old, new = in_same_format(old, new)
     return (*_fields(old, new), *_encryption_keys(old, new), *_volumes(old, new))
 

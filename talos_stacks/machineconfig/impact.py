@@ -49,7 +49,6 @@ _SIZE_LIMITS = (("provisioning", "maxSize"), ("provisioning", "grow"))
 _PLACEMENT = (("provisioning", "minSize"), ("provisioning", "diskSelector", "match"))
 _HEADER = (("apiVersion",), ("kind",), ("name",))
 _MAX_PATH_DEPTH = 3
-"""The number of path segments shown for a change."""
 
 
 @dataclass(frozen=True)
@@ -225,7 +224,6 @@ def effect_of_image(section: Path) -> Effect:
 
 
 def effects_of_texts(old_text: str, new_text: str, minor: int) -> tuple[Effect, ...]:
-    """Return the effects of the changes between two config texts."""
     sides = parse_pair(old_text, new_text)
     return effects(*sides, minor) if sides else ()
 
@@ -260,7 +258,6 @@ def _volume_grows(title: str, old: Documents, new: Documents) -> bool:
 
 
 def _is_higher_limit(old: object, new: object) -> bool:
-    """Return whether a new ``maxSize`` may allow more than the old one. A volume without one has no limit."""
     if not old or not new:
         return not new
     try:

@@ -211,7 +211,6 @@ _ALL = {**_ACCEPTED_LIVE, **_SINCE_1_14, **_DOCUMENTS}
 
 
 def impact_of(setting: Path, minor: int) -> Impact:
-    """Return the impact of a changed setting on a node that runs Talos 1.``minor``."""
     if not is_accepted_live(setting, minor):
         return Impact.REBOOT
     if setting[:2] == ("machine", "nodeTaints") and registers_worker_taints(Contract(1, minor)):
@@ -232,7 +231,6 @@ def is_accepted_live(setting: Path, minor: int) -> bool:
 
 
 def _lookup(table: _Table, setting: Path) -> Impact | None:
-    """Return the impact of the longest table entry that is a prefix of the setting."""
     prefixes = (setting[:length] for length in range(len(setting), 0, -1))
     return next((table[prefix] for prefix in prefixes if prefix in table), None)
 

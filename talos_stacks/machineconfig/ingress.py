@@ -150,12 +150,10 @@ class Ingress:
 
 
 def is_cni_change_waived(topology: Topology) -> bool:
-    """Return whether the stack file accepts the outage of a change of the pod network."""
     return any(waiver.check == CNI_CHANGE for waiver in topology.waivers)
 
 
 def add_cilium_ports(ports: CniPorts, cilium: CiliumSettings) -> CniPorts:
-    """Return CNI ports with those that Cilium's settings need."""
     needed = {
         protocol: [port.number for port in cilium.node_ports if port.protocol == protocol]
         for protocol in ("tcp", "udp")

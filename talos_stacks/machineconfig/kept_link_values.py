@@ -160,7 +160,6 @@ def _entry(link: _Link, location: ConfigPath, values: Any, *, kept: Sequence[tup
 
 
 def _vlan(name: str, number: object) -> _Link:
-    """Talos recreates a VLAN whose ID changes."""
     return _Link(name, f"VLAN {number}")
 
 

@@ -74,7 +74,6 @@ def is_gitops_key(patch: Patch) -> bool:
 
 
 def has_secret(manifest: str) -> bool:
-    """Return whether a manifest has a Secret with data."""
     return bool(_KIND.search(manifest)) and any(map(_is_secret, _objects(manifest)))
 
 
@@ -100,7 +99,6 @@ def secret_objects(patches: Iterable[Patch], values: Mapping[str, str]) -> Secre
 
 
 def secret_key(secret: Mapping[str, Any]) -> str:
-    """Return a Secret's ``namespace/name``."""
     return f"{secret['metadata'].get('namespace') or 'default'}/{secret['metadata']['name']}"
 
 
@@ -192,7 +190,6 @@ def mappings_in(text: str) -> tuple[Entry, ...] | None:
 
 
 def is_public_manifest(text: str) -> bool:
-    """Return whether a text is a manifest in which no value may be a secret."""
     roots = mappings_in(text)
     return roots is not None and not any(value.may_be_secret for root in roots for value in values_of(root))
 

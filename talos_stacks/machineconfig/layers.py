@@ -41,7 +41,6 @@ def is_imported_patch(topology: Topology, file: str) -> bool:
 
 
 def has_import_name(cluster: str, file: str) -> bool:
-    """Return whether a patch has a name that ``talos-stacks import`` gives to the patches of this cluster."""
     return bool(re.fullmatch(rf"7[0-9]-{re.escape(cluster)}-.*\.yaml\.j2", file.rpartition("/")[2]))
 
 

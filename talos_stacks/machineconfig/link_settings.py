@@ -61,7 +61,6 @@ class LinkSettings:
 
     @property
     def reference(self) -> LinkReference:
-        """How the config refers to the link."""
         return self.selector or self.name
 
 
@@ -94,7 +93,6 @@ def link_settings(config: Configuration) -> Iterator[LinkSettings]:
 
 
 def created_links(config: Configuration) -> set[str]:
-    """Return the names of the links that Talos creates, such as bonds and VLANs."""
     names = {link.created_name for link in link_settings(config) if not link.is_ignored}
     names |= {document.name for document in config.of_kind("VRFConfig")}
     for document in config.of_kind("VethConfig"):
@@ -172,7 +170,6 @@ def bond_settings(bond: Bond, ports: list[dict[str, str]] | None = None) -> dict
 
 
 def as_interfaces(node: Node) -> list[dict[str, Any]]:
-    """Return a node's additional links as machine.network.interfaces entries."""
     return [_interface(name, link) for name, link in node.other_links.items()]
 
 
@@ -195,7 +192,6 @@ def _with_selectors(bond: Bond) -> dict[str, object]:
 
 
 def _fields(link: Addressed) -> dict[str, Any]:
-    """Return the v1alpha1 fields that links and VLANs have in common."""
     dhcp = {"dhcp": True, "dhcpOptions": {"routeMetric": _DHCP_ROUTE_METRIC}} if link.dhcp else {}
     routes = [{"network": str(route.to), "gateway": str(route.via)} for route in link.routes]
     return {

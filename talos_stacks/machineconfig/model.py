@@ -48,7 +48,6 @@ class Patch:
 
 
 def project_path(source: str) -> str:
-    """Convert a path below patches/ to a path in the project."""
     return f"patches/{source}"
 
 
@@ -87,12 +86,10 @@ class PatchDocument:
 
     @property
     def is_mapping(self) -> bool:
-        """Whether the document is a mapping, as a strategic merge patch must be."""
         return isinstance(self.root.node, MappingNode)
 
     @property
     def lacks_kind(self) -> bool:
-        """Whether the document has an apiVersion, but no kind to say what its other keys mean."""
         return not self.kind and self.root.get("apiVersion") is not None
 
     @cached_property
@@ -147,6 +144,5 @@ def _document(root: Entry) -> PatchDocument:
 
 
 def deletes_document(document: PatchDocument) -> bool:
-    """Return whether a patch document deletes the whole document of its kind and name."""
     directive = document.root.get(PATCH) if document.kind else None
     return directive is not None and directive.text == DELETE

@@ -38,7 +38,6 @@ _LOOPBACK = "lo"
 
 
 def network_changes(old: Documents, new: Documents) -> tuple[Change, ...]:
-    """Return the changes to links, addresses, routes and the firewall."""
     return compare(_network_of(old), _network_of(new))
 
 
@@ -48,12 +47,10 @@ def can_break_connections(old: Documents, new: Documents) -> bool:
 
 
 def is_firewall_change(change: Change) -> bool:
-    """Return whether a network change is one of the ingress firewall."""
     return change.document.partition("/")[0] in _FIREWALL_KINDS
 
 
 def subject_of(change: Change) -> str:
-    """Return the document or the v1alpha1 field that a network change belongs to."""
     return str(ConfigPath(change.document, change.path[:_PATH_DEPTH] if change.document == MAIN else ()))
 
 
@@ -137,7 +134,6 @@ def _network_of(side: Documents) -> Documents:
 
 
 def has_static_address(config: Configuration, address: str) -> bool:
-    """Return whether a config puts an address on a link."""
     links = (link for link in link_settings(config) if not link.is_ignored)
     return any(str(own.ip) == address for link in links for own in link.addresses)
 
@@ -191,7 +187,6 @@ def _add_to_loopback(documents: Sequence[Document], machine: dict[str, Any], pre
 
 
 def with_endpoint(config: Configuration, endpoint: str) -> Configuration:
-    """Return a config with another Kubernetes API endpoint, in either format."""
     documents = tuple(document.copy() for document in config.documents)
     for document in documents:
         if document.kind == "KubeClusterConfig":

@@ -83,12 +83,10 @@ class ConfigPath:
         return ConfigPath(title, tuple(keys))
 
     def contains(self, other: "ConfigPath") -> bool:
-        """Return whether another location of the same config is this one, or is inside it."""
         return other.title == self.title and is_within(other.keys, self.keys)
 
 
 def kind_of(title: str) -> str:
-    """Return the kind in a document title."""
     return title.partition("/")[0]
 
 
@@ -115,7 +113,6 @@ def setting_of(title: str, path: Path) -> Path:
 
 
 def format_config_path(title: str, path: Path) -> str:
-    """Format a document title and a path for display."""
     text = ""
     for part in path:
         if isinstance(part, int):
@@ -139,7 +136,6 @@ def title_of(values: Mapping[str, Any]) -> str:
 
 
 def values_by_title(configuration: Configuration) -> Documents:
-    """Return the values of a parsed config's documents."""
     return {document.title: document.values for document in configuration.documents}
 
 
@@ -262,13 +258,11 @@ def normalize_path(text: str) -> str:
 
 
 def all_paths(documents: Documents) -> Iterator[tuple[str, Path]]:
-    """Yield the title and path of every value, including the documents themselves."""
     for title, values in documents.items():
         yield from ((title, path) for path, _ in walk(values))
 
 
 def similar_paths(documents: Documents, text: str, also: Iterable[str] = ()) -> list[str]:
-    """Return the paths that are most similar to a text, best first."""
     known = dict.fromkeys(also)
     for form in (documents, {MAIN: as_v1alpha1(documents)}):
         known |= dict.fromkeys(format_config_path(*path) for path in all_paths(form))

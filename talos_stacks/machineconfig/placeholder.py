@@ -66,7 +66,6 @@ def placeholders_like(bundle: Bundle) -> Bundle:
 
 
 def has_placeholder(text: str) -> bool:
-    """Return whether a text contains a secret placeholder."""
     return _PREFIX in text
 
 
@@ -76,7 +75,6 @@ def has_encoded_placeholder(text: str) -> bool:
 
 
 def increment_quote_depth(text: str) -> str:
-    """Increment the quote depth of every placeholder in a text that was just encoded as JSON."""
     if _PREFIX not in text:
         return text
     return _PLACEHOLDER.sub(lambda match: f"{match[0][:-1]}{min(int(match[2]) + 1, _MAX_QUOTE_DEPTH)}", text)
@@ -88,12 +86,10 @@ def with_markers(text: str) -> str:
 
 
 def is_marker(text: str) -> bool:
-    """Return whether a text is exactly one secret marker."""
     return _MARK.fullmatch(text) is not None
 
 
 def markers_in(text: str) -> list[str]:
-    """Return the secret markers in a text."""
     return _MARK.findall(text)
 
 
@@ -135,7 +131,6 @@ def _marks() -> tuple[tuple[str, str], ...]:
 
 
 def finding_with_markers(finding: Finding) -> Finding:
-    """Return a finding with its placeholders replaced by markers."""
     location = finding.location
     if not any(
         map(has_placeholder, (finding.message, finding.hint, finding.value, location.document, repr(location.path)))
@@ -196,7 +191,6 @@ def replace_secret_scalars(text: str, replacement: Callable[[ScalarNode, Type | 
 
 
 def secrets_in(text: str) -> list[str]:
-    """Return the names of the secrets whose placeholders a text has."""
     return [_secret_name(match) for match in _PLACEHOLDER.finditer(text)]
 
 

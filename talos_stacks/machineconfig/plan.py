@@ -92,7 +92,6 @@ class Plan:
 
     @property
     def is_complete(self) -> bool:
-        """Whether the patches of every node were rendered."""
         return len(self.patches) == len(self.topology.nodes)
 
 

@@ -118,11 +118,9 @@ class ConfigPair:
 
     @property
     def is_controlplane(self) -> bool:
-        """Whether the node is a control plane node."""
         return bool(self.new.find("machine", "type") != "worker")
 
     def values(self, *field: str) -> tuple[Any, Any]:
-        """Return the old and the new value of a v1alpha1 field."""
         return self.old.find(*field), self.new.find(*field)
 
     def maps(self, *field: str) -> tuple[Mapping[str, Any], Mapping[str, Any]]:
@@ -142,7 +140,6 @@ def as_list(value: Any) -> list[Any]:
 
 
 def _find_disabled_components(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a component that pods need, and that is turned off."""
     for field, (consequence, hint) in _SWITCHES.items():
         was_disabled, is_disabled = pair.values(*field)
         if is_disabled and not was_disabled:
@@ -150,7 +147,6 @@ def _find_disabled_components(pair: ConfigPair) -> Iterator[PodImpact]:
 
 
 def _find_stricter_pod_security(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a stricter default level of Pod Security, or an exemption that ends."""
     (_, old), (field, new) = _pod_security(pair.old), _pod_security(pair.new)
     if _strictness(get(new, "defaults", "enforce")) > _strictness(get(old, "defaults", "enforce")):
         yield pair.impact(field, f"enforces a stricter Pod Security level, {_NOT_RECREATED}", _DRY_RUN)
@@ -159,7 +155,6 @@ def _find_stricter_pod_security(pair: ConfigPair) -> Iterator[PodImpact]:
 
 
 def _find_stricter_namespaces(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a Namespace of a manifest whose Pod Security level gets stricter, as with a chart's ``podSecurity``."""
     old, new = (
         {str(get(item, "contents")): index for index, item in enumerate(as_list(manifests))}
         for manifests in pair.values(*_MANIFESTS)
@@ -194,7 +189,6 @@ def _exemptions(configuration: Any) -> set[tuple[str, str]]:
 
 
 def _namespaces(manifest: str) -> Iterator[tuple[str, Any]]:
-    """Yield the name and the enforced level of each Namespace."""
     from talos_stacks.clients.talos.machine_config import parse_objects  # imports the slow Talos client
 
     for item in parse_objects(manifest) or ():
@@ -203,7 +197,6 @@ def _namespaces(manifest: str) -> Iterator[tuple[str, Any]]:
 
 
 def _find_lower_limits(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a limit that leaves less room for pods."""
     hint = "first make sure that the node's pods fit, or drain it"
     field, old, new = _setting(pair, "maxPods")
     if _may_exceed(old or _DEFAULT_MAX_PODS, new or _DEFAULT_MAX_PODS):
@@ -219,7 +212,6 @@ def _find_lower_limits(pair: ConfigPair) -> Iterator[PodImpact]:
 
 
 def _find_new_policies(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a change of the rules by which the kubelet admits pods."""
     for key in _MANAGER_POLICIES:
         field, old, new = _setting(pair, key)
         if str(old or "none").lower() != str(new or "none").lower():
@@ -278,7 +270,6 @@ def _may_exceed(amount: Any, other: Any) -> bool:
 
 
 def _find_closed_ports(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a firewall that starts to block, or that no longer lets a client reach a port of a workload."""
     old, new = RuleSet.of(pair.old), RuleSet.of(pair.new)
     if new.blocks and not old.blocks:
         consequence = (
@@ -310,7 +301,6 @@ def _find_lost_resolvers(pair: ConfigPair) -> Iterator[PodImpact]:
 
 
 def _find_moved_kube_prism(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a KubePrism that stops listening on its port."""
     old, new = (
         get(settings, "enabled") and (get(settings, "port") or KUBEPRISM_PORT) for settings in pair.values(*_KUBE_PRISM)
     )
@@ -359,7 +349,6 @@ def _loses_client(rule: NetworkRule, old: RuleSet, new: RuleSet) -> bool:
 
 
 def _find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a new taint that evicts pods, or that keeps them from returning to the node."""
     old, new = _taints(pair.old), _taints(pair.new)
     hint = "first give a toleration to the pods that must stay"
     for key, (taint, field) in new.items():
@@ -374,7 +363,6 @@ def _find_taints(pair: ConfigPair) -> Iterator[PodImpact]:
 
 
 def _find_lost_labels(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a label that is removed or gets another value."""
     for field, prefix in ((_LABELS, ""), (_ANNOTATIONS, ROLE_ANNOTATION)):
         old, new = pair.maps(*field)
         for key, value in old.items():
@@ -408,7 +396,6 @@ def find_lost_storage(pair: ConfigPair) -> Iterator[PodImpact]:
 
 
 def _find_lost_pod_support(pair: ConfigPair) -> Iterator[PodImpact]:
-    """Find a removed static pod, and a removed file or registry setting that pods need in order to start."""
     hint = "first make sure that no pod needs it"
     for field, (name, consequence) in _NEEDED_ENTRIES.items():
         old, new = ({str(get(entry, *name)) for entry in as_list(entries)} for entries in pair.values(*field))
@@ -433,7 +420,6 @@ def _taints(config: Configuration) -> dict[str, tuple[str, Path]]:
 
 
 def runs_ordinary_pods(config: Configuration) -> bool:
-    """Return whether a control plane node lacks the taint of its role."""
     allowed = config.find("cluster", "allowSchedulingOnControlPlanes")
     return bool(config.find("cluster", "allowSchedulingOnMasters") if allowed is None else allowed)
 

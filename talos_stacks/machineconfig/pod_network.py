@@ -78,7 +78,6 @@ def cilium_part(config: Configuration) -> NetworkPart | None:
 
 
 def part_of_objects(path: Path, manifest: str, objects: _Objects) -> NetworkPart:
-    """Return what a manifest that is in no machine config does for the pod network."""
     cni, service_proxy = _classify(manifest, objects)
     cilium = CiliumSettings.first_in(objects)
     if cilium and cilium.is_chained:

@@ -134,12 +134,10 @@ class Redacted:
         raise TypeError("a redacted value is not hashable")
 
     def __str__(self) -> str:
-        """Return the text that is shown instead of the value."""
         return "(secret)" if self.certain else "(not shown)"
 
 
 def unredacted(value: Any) -> Any:
-    """Unwrap a redacted value for comparison."""
     return value.value if isinstance(value, Redacted) else value
 
 
@@ -222,7 +220,6 @@ class _SecretMatcher:
         self._secrets = {spelling for secret in secrets if secret for spelling in as_talos_writes(secret)}
 
     def is_in(self, name: str) -> bool:
-        """Return whether a key or a name contains a secret."""
         return contains_secret(name, self._secrets)
 
     def __call__(self, value: object) -> bool:
@@ -326,7 +323,6 @@ def _is_named_value(path: Path) -> bool:
 
 
 def is_machine_secret(path: Path) -> bool:
-    """Return whether a path in the main document is at or inside a machine secret."""
     return any(path[:length] in MACHINE_SECRET_PATHS for length in _MACHINE_SECRET_DEPTHS)
 
 
@@ -414,7 +410,6 @@ def _is_assigned(text: str) -> bool:
 
 
 def is_manifest_entry(entry: Entry) -> bool:
-    """Return whether an entry of a patch holds the text of an inline manifest."""
     return is_manifest_path(entry.path)
 
 

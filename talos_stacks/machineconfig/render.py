@@ -58,7 +58,6 @@ class RenderedNode:
 
     @property
     def findings(self) -> tuple[Finding, ...]:
-        """All errors."""
         return (*self.layout_errors, *self.template_errors)
 
 
@@ -102,7 +101,6 @@ class TemplateFile:
 
     @property
     def functions(self) -> dict[str, object]:
-        """The functions that a template can call."""
         return {"secret": self.secret, "include": self.include}
 
     def patch(self, variables: dict[str, object]) -> Patch:
@@ -142,7 +140,6 @@ class TemplateFile:
         return text
 
     def secret(self, name: str) -> str:
-        """Return a placeholder for a secret, and record its name."""
         if not isinstance(name, str) or not name:
             raise TemplateRejectedError("calls secret() without a name", 'write secret("name")')
         if not _SECRET_NAME.fullmatch(name):
@@ -154,7 +151,6 @@ class TemplateFile:
 
 @lru_cache(maxsize=128)  # most patches are the same for most nodes
 def has_content(text: str) -> bool:
-    """Return whether the text has more than comments, blank lines and document separators."""
     return any(
         line.strip() and not line.lstrip().startswith("#") and not _is_separator(line) for line in text.splitlines()
     )

@@ -103,7 +103,6 @@ def installer(
 
 
 def installer_of(image: Image, factory: str, platform: str, talos_version: object) -> str:
-    """Return the installer image for an image in the topology. The other arguments are those of ``installer``."""
     talos_version = image.tag or talos_version
     if image.installer:
         return f"{image.installer}:{talos_version}"
@@ -179,7 +178,6 @@ class BootImage:
 
     @classmethod
     def of(cls, topology: Topology, image: Image) -> Self:
-        """Return the boot image for an entry of ``images``."""
         schematic_id, platform = Schematic.of(image).id, topology.platform.talos_platform
         name = _image_name(platform, image.architecture or topology.architecture, secure_boot=image.secure_boot)
         release = release_of(image.tag or str(topology.talos_in(image)))

@@ -85,7 +85,6 @@ class Sources:
 
     @cached_property
     def findings(self) -> tuple[Finding, ...]:
-        """The errors in the lock file and in the top-level layout of patches/."""
         return (*self._lock_errors, *check_root(self.root))
 
     @cached_property
@@ -104,21 +103,17 @@ class Sources:
 
     @property
     def templates(self) -> list[Path]:
-        """Every template of the project, and the built-in templates if they apply."""
         return [*sorted(self.root.rglob("*.j2")), *(path for path in self._built_in.values() if path.suffix == ".j2")]
 
     @property
     def manifest_folders(self) -> list[str]:
-        """The names of the folders in manifests/."""
         built_in = (path.parent for source, path in self._built_in.items() if source.startswith(f"{MANIFESTS}/"))
         return sorted({path.name for path in (*(self.root / MANIFESTS).glob("*/"), *built_in)})
 
     def is_built_in(self, path: Path) -> bool:
-        """Return whether a file that ``patch_files_in`` returned comes from the package."""
         return path in self._built_in_paths
 
     def is_replaced(self, source: str) -> bool:
-        """Return whether the project overrides or disables the built-in patch at a path."""
         folder = _folder_of(source)
         return patch_id(source) in (*map(patch_id, self.own_files(folder)), *self.disabled_in(folder))
 
@@ -137,12 +132,10 @@ class Sources:
         (root.parent / LOCK_FILE).write_text(lock.text(), encoding="utf-8")
 
     def remember_error(self, path: Path, error: TemplateRenderError) -> None:
-        """Remember a template's error if it does not depend on the node."""
         if error.always:
             self._template_errors[path] = error
 
     def raise_known_error(self, path: Path) -> None:
-        """Raise the remembered error of a template, if any. Rendering it again could be slow."""
         if path in self._template_errors:
             raise self._template_errors[path]
 

@@ -41,7 +41,6 @@ class TokenSettings:
         return AUDIENCES_FLAG if set(signer.audiences).isdisjoint(self.audiences) else ""
 
     def interoperates_with(self, other: "TokenSettings") -> bool:
-        """Return whether two API servers accept each other's tokens."""
         return not (self.rejected_part(other) or other.rejected_part(self))
 
 

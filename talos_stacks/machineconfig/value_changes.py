@@ -47,7 +47,6 @@ class ValueChange:
 def node_effects(
     topology: Topology, node: Node, old: Documents, new: Documents, *, upgrades: bool = False
 ) -> Sequence[Effect]:
-    """Return the effects of a new config on a node, with the stack's apply mode."""
     minor = topology.talos_of(node).minor
     return with_apply_mode(effects(old, new, minor, upgrades=upgrades), topology.rollout.apply_mode, minor)
 
@@ -88,7 +87,6 @@ def value_changes(
 
 
 def merge_value_changes(changes: Mapping[str, Sequence[ValueChange]]) -> tuple[ValueChange, ...]:
-    """Merge identical changes into one that lists all its nodes."""
     rows: dict[ValueChange, list[str]] = {}
     for name, node_changes in changes.items():
         for change in node_changes:
@@ -125,12 +123,10 @@ def format_value_change(change: ValueChange, remark: str = "") -> str:
 
 
 def format_nodes(names: Sequence[str]) -> str:
-    """Return the names of a few nodes, and the number of the others."""
     return join_names(names, limit=4, conjunction="")
 
 
 def is_revert_requested(name: str) -> bool:
-    """Return whether this update applies the node's config in order to revert its manual edits."""
     return name in os.environ.get(REVERT_EDITS, "").split(",")
 
 
@@ -184,7 +180,6 @@ def own_config(applied: str, running: str, targets: Sequence[str]) -> str:
 
 
 def is_of_installation(change: Change) -> bool:
-    """Return whether a change is one of the install settings, which only an installation reads."""
     return is_within(change.location.setting, ("machine", "install"), ("UnattendedInstallConfig",))
 
 

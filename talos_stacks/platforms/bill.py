@@ -16,7 +16,6 @@ class Part:
 
     name: str
     product: str
-    """The product's name in the price list."""
     gigabytes: int | None = None
     """The size, for products that are priced per GB."""
 
@@ -52,7 +51,6 @@ class Bill:
 
     @property
     def unknown(self) -> tuple[str, ...]:
-        """The products without a price."""
         return tuple(dict.fromkeys(part.product for part in self.parts if self.price(part) is None))
 
     @property

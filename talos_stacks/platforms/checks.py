@@ -96,13 +96,11 @@ def _merge_locations(findings: Iterable[Finding]) -> Iterator[Finding]:
 
 
 def choose_from(name: str, known: Iterable[str]) -> str:
-    """Return a hint that lists the valid values for a wrong one."""
     names = sorted(known)
     return f"available: {join_names(names, limit=12) or 'none'}{did_you_mean(name, names)}"
 
 
 def names_of(nodes: Iterable[Node]) -> str:
-    """Return the first few node names."""
     return join_names((node.name for node in nodes), limit=_MAX_NAMES)
 
 

@@ -62,7 +62,6 @@ def platform_client(
 
 
 def proxmox_login(settings: ProxmoxSettings, token: str) -> ProxmoxLogin:
-    """Return the login that a stack file describes."""
     return ProxmoxLogin(settings.endpoint, settings.insecure, token)
 
 
@@ -75,7 +74,6 @@ def deployed_proxmox_login(provider: Mapping[str, Any], token: object) -> Proxmo
 
 
 def openstack_login(settings: OpenStackSettings, secret: str) -> openstack.Cloud:
-    """Return the login that a stack file describes."""
     auth = openstack.credential_auth(settings.application_credential or "", secret)
     if user := settings.user:
         auth = openstack.password_auth(user.name, user.project, user.domain, secret)

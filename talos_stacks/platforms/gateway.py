@@ -158,10 +158,8 @@ class Gateway(ABC):
 
 
 def configured_addresses(state: StateIndex) -> set[str]:
-    """Return the addresses of the nodes that have got a machine config."""
     return {apply.input("node") for apply in state.existing(tokens.CONFIGURATION_APPLY).values()}
 
 
 def as_forwards(ports: Iterable[GatewayPort]) -> frozenset[PortForward]:
-    """Convert the ports of a topology for the platforms' clients."""
     return frozenset(PortForward(port.public_port, str(port.address), port.port) for port in ports)

@@ -71,12 +71,10 @@ def check_api_trust(api: PlatformApi, state: StateIndex, environment: Mapping[st
 
 
 def confirmations(environment: Mapping[str, str]) -> set[str]:
-    """Return the entries that the user has confirmed."""
     return {entry.rstrip("/") for entry in environment.get(TRUST_PLATFORM, "").split()}
 
 
 def confirmation_hint(entry: str) -> str:
-    """Return the fix for a server that is not confirmed."""
     return (
         f"restore it, or confirm it with {TRUST_PLATFORM}={shlex.quote(entry)} in the environment until the next `up`"
     )

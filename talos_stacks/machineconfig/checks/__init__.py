@@ -80,7 +80,6 @@ class Check(Generic[S]):
     id: str
     find: Callable[[S], Iterator[Finding]]
     warning: bool = False
-    """Whether the findings are warnings rather than errors."""
     ignores_placeholders: bool = False
     """Whether to drop findings about secret placeholders, whose real values are not known yet."""
     per_patch: bool = False
@@ -96,18 +95,15 @@ class Check(Generic[S]):
 
     @property
     def summary(self) -> str:
-        """A one-sentence description of the check."""
         return docstring_summary(self.find)
 
     def findings(self, target: S) -> Iterator[Finding]:
-        """Run the check and tag each finding with the check id."""
         for finding in self.find(target):
             is_fatal, blocks = self.fatal or finding.is_fatal, bool(self.scope) and not finding.is_guess
             yield finding_with_markers(replace(finding, check=self.id, is_fatal=is_fatal, blocks_if_new=blocks))
 
 
 def docstring_summary(function: Callable[..., object]) -> str:
-    """Return the first paragraph of a function's docstring, on one line."""
     return " ".join((inspect.getdoc(function) or "").partition("\n\n")[0].split())
 
 
@@ -260,7 +256,6 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("free-list-repeats", lists.check_ignored_duplicates, warning=True),
     Check("talos-warns", final.check_talos_warnings, warning=True, ignores_placeholders=True),
 )
-"""Checks of one node's final config."""
 
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),

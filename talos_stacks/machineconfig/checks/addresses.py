@@ -95,7 +95,6 @@ def _loss(final: FinalConfig) -> _Loss | None:
 
 
 def _has_secret_static_address(final: FinalConfig, links: Sequence[LinkSettings]) -> bool:
-    """Return whether a link has an address that is known only with the stack's secrets."""
     if not any(has_placeholder(patch.text) for patch in final.patches):
         return False
     entries = (
@@ -107,7 +106,6 @@ def _has_secret_static_address(final: FinalConfig, links: Sequence[LinkSettings]
 
 
 def _is_configured_elsewhere(final: FinalConfig) -> bool:
-    """Return whether a kernel argument or a VRF sets the address."""
     arguments = (
         *final.topology.image_of(final.node).extra_kernel_args,
         *(final.find("machine", "install", "extraKernelArgs") or ()),
@@ -167,7 +165,6 @@ class _Link:
 
     @property
     def is_tunnel(self) -> bool:
-        """Whether this is a WireGuard link."""
         return "wireguard" in self.values or self.title.startswith("WireguardConfig")
 
     @property
@@ -179,7 +176,6 @@ class _Link:
 
     @property
     def addresses(self) -> Iterator[tuple[Path, _Interface]]:
-        """Every valid address, with its path."""
         entries = [
             ((*self.path, "addresses", at), entry) for at, entry in enumerate(self.values.get("addresses") or ())
         ]
@@ -335,7 +331,6 @@ def _reserved_in(networks: Sequence[IPv4Network | IPv6Network], address: _Interf
 
 
 def _has_secret_address(final: FinalConfig, link: _Link) -> bool:
-    """Return whether one of a link's addresses is a placeholder or a sample, whose network is unknown."""
     if has_placeholder(str(link.values.get("addresses"))):
         return True
     return any(final.is_secret_at(link.title, path, address) for path, address in link.addresses)

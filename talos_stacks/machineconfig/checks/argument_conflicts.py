@@ -24,7 +24,6 @@ from talos_stacks.machinery.values import get
 
 _ARGUMENTS = ("cluster", "controllerManager", "extraArgs")
 FALSE_WORDS = ("false", "f", "0")
-"""The spellings of false in a flag, in lowercase."""
 _ALLOCATE = "allocate-node-cidrs"
 """The argument that enables per-node CIDRs. Some CNIs turn it off and allocate pod addresses themselves."""
 _MASK_FLAG = "node-cidr-mask-size"
@@ -116,7 +115,6 @@ def _cidr_arguments(final: FinalConfig) -> dict[str, str]:
 
 
 def _default_mask(final: FinalConfig, version: int) -> int:
-    """Return the prefix length of a node CIDR if no argument sets it."""
     masks = final.all_at(MASK_KEYS[version], kinds=("KubeNetworkConfig",))
     return next((int(mask) for _, _, mask in masks if mask), DEFAULT_MASKS[version])
 
@@ -179,9 +177,7 @@ class _Conflict:
     setting: str = ""
     """The part of the value that conflicts, if not the whole key."""
     title: str = ""
-    """The document that has the path. Empty for a v1alpha1 field in either form."""
     deleted: str = ""
-    """The document whose deletion causes the conflict, if any."""
 
 
 def check_conflicting_arguments(final: FinalConfig) -> Iterator[Finding]:

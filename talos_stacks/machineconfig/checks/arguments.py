@@ -85,7 +85,6 @@ def check_etcd_image(final: FinalConfig) -> Iterator[Finding]:
 
 
 def missing_etcd_flags(talos: Version, etcd: Contract) -> list[str]:
-    """Return the flags that a Talos version passes and an etcd version does not have."""
     required = required_etcd_arguments(release_of(str(talos)))
     return [name for name in required if table_of("etcd", FLAG).entry(name, etcd) is None]
 
@@ -157,7 +156,6 @@ def _component_uses(final: FinalConfig) -> Iterator[_Use]:
 
 
 def is_enabled(final: FinalConfig, component: str) -> bool:
-    """Return whether a node's config runs etcd or a Kubernetes component."""
     if component == "kubelet":
         return True
     section = _SECTIONS[component]

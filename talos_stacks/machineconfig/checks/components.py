@@ -114,7 +114,6 @@ def check_etcd_arguments(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _argument_value(value: object) -> str:
-    """Return an argument's value in lowercase. If the argument is repeated, the last value wins."""
     return str(value[-1] if isinstance(value, list) and value else value).lower()
 
 

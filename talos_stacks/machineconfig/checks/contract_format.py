@@ -108,7 +108,6 @@ def _interfaces(interfaces: Entry) -> str:
 
 
 def _documents_of(interface: Entry) -> Iterator[str]:
-    """Yield the kinds of the documents that together replace one entry of machine.network.interfaces."""
     if interface.get("deviceSelector") or interface.get("bond", "deviceSelectors"):
         yield "LinkAliasConfig"
     yield next((kind for key, kind in KIND_BY_INTERFACE_KEY.items() if _is_on(interface.get(key))), "LinkConfig")
@@ -219,12 +218,10 @@ def _declined_documents(node_patches: NodePatches) -> Iterator[Finding]:
 
 
 def fields_replaced_by(kind: str) -> list[tuple[str, ...]]:
-    """Return the v1alpha1 fields that a document kind replaces."""
     return [move.path for move in _REPLACED if move.kind == kind]
 
 
 def _conflicts(node_patches: NodePatches, field: tuple[str, ...]) -> bool:
-    """Return whether a patch sets a field, and the node keeps a generated document that conflicts with it."""
     if not any(_entries_at(node_patches, field)):
         return False
     kinds = {"ResolverConfig"}
@@ -279,7 +276,6 @@ def _deleted(entry: Entry) -> Iterator[Entry]:
 
 
 def _entries_at(node_patches: NodePatches, field: tuple[str, ...]) -> Iterator[tuple[PatchPart, Entry]]:
-    """Yield the values that v1alpha1 patches set for a field."""
     for part in node_patches.v1alpha1_parts:
         entry = part.document.root.get(*field)
         if entry is not None and not entry.is_empty and entry.get(PATCH) is None:

@@ -70,7 +70,6 @@ def is_unique_selector(expression: str) -> bool:
 
 
 def mentions(expression: str, name: str) -> bool:
-    """Return whether an expression uses an identifier."""
     try:
         return ("name", name) in tokenize(expression)
     except CelError:
@@ -110,7 +109,6 @@ class _NodeDisks:
 
     @cached_property
     def volumes(self) -> tuple[_Volume, ...]:
-        """The volumes that have a disk selector."""
         whole = {title for title, _, kind in self.final.all_at("volumeType", kinds=_KINDS) if kind == "disk"}
         selectors = self.final.all_at(*_MATCH, kinds=_KINDS)
         return tuple(_Volume(title, match, title in whole) for title, _, match in selectors if match)
@@ -205,7 +203,6 @@ def check_system_disk_capacity(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _selector_errors(node: _NodeDisks, volume: _Volume) -> Iterator[tuple[str, str]]:
-    """Yield a message and a hint for each definite error in a volume's disk selector."""
     if volume.whole and mentions(volume.match, SYSTEM_DISK):
         yield f"the selector of {volume.name} uses {SYSTEM_DISK}, which is unavailable for whole-disk volumes", _HINT
     elif all(evaluate_selector(volume.match, {**_WRITABLE, SYSTEM_DISK: system}) is False for system in (True, False)):

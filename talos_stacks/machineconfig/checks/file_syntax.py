@@ -44,7 +44,6 @@ _FORMATS = {
     **dict.fromkeys((".pem", ".crt", "/ca-certificates"), "PEM"),
     **dict.fromkeys((".ini", "/nfsmount.conf", "/nfs.conf"), "INI"),
 }
-"""The format of a file, by the end of its path."""
 _YAML_ARGUMENT = re.compile(r"(config|configuration|config-file|audit-policy-file|kubeConfigFile)$")
 _PEM_ARGUMENT = re.compile(r"(ca|cert|key)-?file$")
 _NEWER_TOML = re.compile(r"=\s*\{[^}]*\n|,\s*\}|\\[ex]")
@@ -240,7 +239,6 @@ def _pem_problem(text: str) -> str:
 
 
 def _line_parser(pattern: re.Pattern[str]) -> Callable[[str], str]:
-    """Return a parser for a format in which each line is a comment or matches ``pattern``."""
 
     def parse(text: str) -> str:
         lines = enumerate(map(str.strip, text.replace("\\\n", " ").split("\n")), 1)
@@ -303,7 +301,6 @@ def check_json_patch(node_patches: NodePatches) -> Iterator[Finding]:
 
 
 def is_json_patch(part: PatchPart) -> bool:
-    """Return whether a document is a list of JSON patch operations."""
     items = part.document.root.items
     return bool(items) and all(item.get("op") is not None and item.get("path") is not None for item in items)
 
@@ -336,7 +333,6 @@ def _replaces_collection(operation: Entry) -> bool:
 
 
 def _flow(entry: Entry) -> str:
-    """Format a value on one line."""
     if isinstance(entry.node, ScalarNode):
         return _flow_scalar(entry.text) if entry.node.tag == PLAIN else json.dumps(entry.text)
     if isinstance(entry.node, SequenceNode):

@@ -66,7 +66,6 @@ class _NodeFiles:
 
     @cached_property
     def files(self) -> Mapping[str, tuple[Path, Any]]:
-        """The entries of machine.files, by file path."""
         return {
             posixpath.normpath(file.get("path", "")): (path, file) for _, path, file in self.final.all_at(*_FILES, "*")
         }
@@ -151,7 +150,6 @@ def _mount_hint(final: FinalConfig, reference: _FileReference) -> str:
 
 
 def _file_references(final: FinalConfig) -> Iterator[_FileReference]:
-    """Yield the references to an absolute path that the pod does not mount by default."""
     for reference in _all_references(final):
         if reference.name.startswith("/") and not reference.name.startswith(_DEFAULT_MOUNTS):
             yield reference
@@ -191,17 +189,14 @@ class _Volumes:
 
     @cached_property
     def mounted(self) -> Mapping[str, str]:
-        """The volumes that have a mount point."""
         return self._titles(MOUNTED_KINDS)
 
     @cached_property
     def raw(self) -> Mapping[str, str]:
-        """The volumes that are not mounted."""
         return self._titles(_NOT_MOUNTED)
 
     @cached_property
     def partitions(self) -> tuple[str, ...]:
-        """The mount points of the partitions in machine.disks."""
         entries = self.final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint")
         return tuple(posixpath.normpath(mount_point) for _, _, mount_point in entries if mount_point)
 
@@ -228,7 +223,6 @@ def check_mounts(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _partition_findings(final: FinalConfig, volumes: _Volumes) -> Iterator[Finding]:
-    """Report a machine.disks partition that is mounted over a volume."""
     for title, path, mount_point in final.all_at("machine", "disks", "*", "partitions", "*", "mountpoint"):
         for name in volumes.mounted:
             if mount_point and _is_under(f"{_MOUNT_ROOT}/{name}", posixpath.normpath(mount_point)):

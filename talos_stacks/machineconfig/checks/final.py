@@ -230,7 +230,6 @@ def _responsible_subnet(address: _Address, subnets: Iterable[str], prefix: str) 
 
 
 def matches_subnets(address: _Address, subnets: Iterable[str]) -> bool:
-    """Filter as Talos does: the address must be in an included subnet, if there are any, and in no "!" subnet."""
     parsed = [(subnet.startswith("!"), parse_network(subnet.removeprefix("!"))) for subnet in subnets]
     included = [address in network for is_exclusion, network in parsed if network and not is_exclusion]
     excluded = [address in network for is_exclusion, network in parsed if network and is_exclusion]

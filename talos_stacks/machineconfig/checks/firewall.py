@@ -97,7 +97,6 @@ def check_closed_node_ports(final: FinalConfig) -> Iterator[Finding]:
 
 
 def closes_node_ports(firewall: RuleSet) -> bool:
-    """Return whether the default action blocks any NodePort. Kubernetes assigns them at random."""
     return firewall.blocks and bool(_closed_node_ports(firewall))
 
 

@@ -38,12 +38,10 @@ _POLICY_KEYS = (
 
 
 def _is_catch_all(rule: Any) -> bool:
-    """Return whether a rule matches every request."""
     return isinstance(rule, dict) and not any(map(rule.get, SELECTORS))
 
 
 def covers(earlier: Any, later: Any) -> bool:
-    """Return whether every request that ``later`` matches also matches ``earlier``."""
     if not (isinstance(earlier, dict) and isinstance(later, dict)):
         return False
     return all(
@@ -173,7 +171,6 @@ def _image_rules(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _system_images(final: FinalConfig) -> Iterator[str]:
-    """Yield the repositories of the images that a node cannot run without."""
     sections = ("apiServer", "controllerManager", "scheduler", "etcd") if final.node.is_controlplane else ()
     images = [final.find("machine", "kubelet", "image"), *(final.find("cluster", name, "image") for name in sections)]
     yield from (ImageRef.parse(image).repository for image in images if image)
@@ -204,7 +201,6 @@ def _aliases(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _terms(expression: str) -> set[str]:
-    """Return the conditions that a CEL expression requires."""
     text = "".join(expression.split())
     return ({text} if re.search(r"\|\||\?|!\(", text) else set(text.split("&&"))) - {"true"}
 

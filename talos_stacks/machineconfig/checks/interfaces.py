@@ -138,14 +138,12 @@ def _link_names(part: PatchPart) -> Iterator[str]:
 
 
 def interface_entries(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
-    """Yield every entry of machine.network.interfaces."""
     for part, interfaces in node_patches.fields(*INTERFACES):
         for entry in interfaces.retained_items:
             yield part, entry
 
 
 def named_interfaces(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
-    """Yield the interface entries that have a name, each with its name."""
     for part, entry in interface_entries(node_patches):
         name = entry.get("interface")
         if name is not None:
@@ -168,7 +166,6 @@ def link_uses(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry]]:
 
 
 def links_with_members(node_patches: NodePatches) -> Iterator[tuple[PatchPart, str, tuple[Entry, ...]]]:
-    """Yield each bond, bridge and VRF with its display name and its named member links."""
     for part, entry in interface_entries(node_patches):
         name = entry.get("interface")
         for kind in ("bond", "bridge"):
@@ -178,7 +175,6 @@ def links_with_members(node_patches: NodePatches) -> Iterator[tuple[PatchPart, s
 
 
 def address_entries(link: Entry) -> tuple[Entry, ...]:
-    """Return the addresses of an interface entry, a VLAN entry or a link document."""
     cidr = link.get("cidr")
     return (*(item.get("address") or item for item in link.items_at("addresses")), *([cidr] if cidr else ()))
 
@@ -249,7 +245,6 @@ def _physical(node_patches: NodePatches, key: str) -> list[tuple[PatchPart, Entr
 
 
 def _is_primary_interface(node_patches: NodePatches, entry: Entry) -> bool:
-    """Return whether a selected interface is certain to hold the node's address."""
     if len(node_patches.node.interfaces) == 1 or entry.get("vip") is not None:
         return True
     addresses = [parse_address(item.text) for item in address_entries(entry)]
@@ -298,7 +293,6 @@ def check_link_names(final: FinalConfig) -> Iterator[Finding]:
 
 
 def routes_of(final: FinalConfig) -> Iterator[tuple[str, Path, dict[str, Any]]]:
-    """Yield every route with its document title and path."""
     yield from final.all_at(*_DEVICES, "routes", "*")
     yield from final.all_at(*_DEVICES, "vlans", "*", "routes", "*")
     yield from final.all_at("routes", "*", kinds=("LinkConfig", *_LOGICAL_LINK_KINDS))
@@ -326,7 +320,6 @@ def _link_mtus(final: FinalConfig) -> dict[str, _Mtu]:
 
 
 def _vlans(final: FinalConfig) -> Iterator[tuple[str, str, _Mtu, _Mtu | None]]:
-    """Yield the name, the parent's name, the MTU and the parent's MTU of every VLAN that sets an MTU."""
     mtus = _link_mtus(final)
     for title, path, device in final.all_at(*_DEVICES):
         parent = _name(device)

@@ -223,7 +223,6 @@ def _control_plane_settings(node_patches: NodePatches) -> Iterator[tuple[PatchPa
 
 @once_per_object
 def _control_plane_layers(topology: Topology) -> Set[str]:
-    """Return the patch layers that apply to at least one control plane node."""
     return {level for node in topology.controlplanes for level in layer_folders(topology, node)}
 
 

@@ -164,7 +164,6 @@ def _normalize(path: Path, text: str) -> str:
 
 
 def _tag(image: object) -> str:
-    """Return the tag of an image reference, or "" if it has none."""
     return ImageRef.parse(str(image or "")).tag
 
 

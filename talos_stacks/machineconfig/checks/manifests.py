@@ -41,7 +41,6 @@ def check_exposed_secrets(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _inline_manifests(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
-    """Yield each inline manifest with its name and contents."""
     manifests = [
         (part, item, "contents")
         for part, entries in node_patches.fields("cluster", "inlineManifests")
@@ -56,7 +55,6 @@ def _inline_manifests(node_patches: NodePatches) -> Iterator[tuple[PatchPart, En
 
 @lru_cache(maxsize=512)
 def _manifest_errors(text: str) -> tuple[tuple[int, str, str], ...]:
-    """Return the line, message and hint of each error in a manifest."""
     try:
         documents = parse(text)
     except ConfigError as error:

@@ -25,7 +25,6 @@ class PatchPart:
     patch: Patch
     document: PatchDocument
     index: int = 0
-    """The document's position in the patch."""
 
     @property
     def layer(self) -> str:
@@ -45,12 +44,10 @@ class PatchPart:
         return self.location_of(self.document.root)
 
     def location_of(self, entry: Entry) -> str:
-        """Return the file and line of a value in this document."""
         return f"{self.patch.file}:{self.patch.line(entry.line)}"
 
     @property
     def title(self) -> str:
-        """The document's title, safe to show in a message."""
         return with_markers(self.document.title)
 
     def format_value(self, entry: Entry) -> str:
@@ -59,7 +56,6 @@ class PatchPart:
         return HIDDEN if looks_secret(entry.path, text) and not is_marker(text) else text
 
     def format_key(self, entry: Entry) -> str:
-        """Format a value's key for a message."""
         return with_markers(str(entry.path[-1]))
 
 
@@ -74,7 +70,6 @@ class NodePatches:
 
     @cached_property
     def talos(self) -> Version:
-        """The node's Talos version."""
         return self.topology.talos_of(self.node)
 
     @cached_property
@@ -84,17 +79,14 @@ class NodePatches:
 
     @cached_property
     def interface(self) -> str | None:
-        """The name of the node's primary interface."""
         return self.topology.interface_of(self.node)
 
     @cached_property
     def facts(self) -> NodeFacts:
-        """The values that the topology implies for the node."""
         return NodeFacts(self.topology, self.node)
 
     @cached_property
     def all_parts(self) -> tuple[PatchPart, ...]:
-        """Every document that can be parsed."""
         return tuple(part for patch in self.patches for part in _parts_of(patch))
 
     @cached_property
@@ -104,7 +96,6 @@ class NodePatches:
 
     @property
     def v1alpha1_parts(self) -> Iterator[PatchPart]:
-        """The v1alpha1 documents, which patch ``machine`` and ``cluster``."""
         return (part for part in self.parts if part.document.is_main)
 
     @cached_property
@@ -139,7 +130,6 @@ class NodePatches:
         return ((part, part.document.root) for part in self.of_kind(*_entry_kinds(path)))
 
     def of_kind(self, *kinds: str) -> Iterator[PatchPart]:
-        """Yield the documents of the given kinds."""
         return (part for part in self.documents_with_kind if part.document.kind in kinds)
 
     def finding(

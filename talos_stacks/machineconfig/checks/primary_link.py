@@ -27,11 +27,9 @@ _LINK_ONLY_KEYS = ("addresses", "cidr", "dhcp", "vlans", "vip", "bridge", "bond"
 """Keys that a bond member cannot have."""
 _HINT = "use another interface"
 _MEMBER_KEYS = ("interfaces", "deviceSelectors", "links")
-"""The keys that list a bond's members."""
 _LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig")
 _FALSE_WORDS = ("false", "no", "off")
 _DEFAULT_DESTINATIONS = ("", "0.0.0.0/0", "::/0")
-"""The destinations of a default route."""
 _DEFAULT_METRICS = ("", "0", "1024")
 """The spellings of the metric that Talos gives a route by default."""
 
@@ -51,7 +49,6 @@ class _PrimaryLink:
 
 
 def _check_link_members(node_patches: NodePatches, primary: _PrimaryLink) -> Iterator[Finding]:
-    """Report patches that reuse the primary link, or a member of its bond, in another link."""
     yield from _reused_members(node_patches, primary.part, primary.entry)
     for part, parent, members in links_with_members(node_patches):
         for port in members if part is not primary.part else ():
@@ -259,7 +256,6 @@ def _flag_findings(
 def _default_route_findings(
     node_patches: NodePatches, primary: _PrimaryLink, part: PatchPart, holder: Entry
 ) -> Iterator[Finding]:
-    """Report a second default route of the same IP family with the default metric."""
     for family, first in _default_gateways(primary.holder):
         for other_family, gateway in _default_gateways(holder):
             if other_family == family and gateway.text != first.text:

@@ -26,7 +26,6 @@ class _Endpoint:
     path: Path
     overrides_path: bool
     flag_path: Path
-    """The path of the overridePath key."""
 
 
 def check_unused_credentials(final: FinalConfig) -> Iterator[Finding]:
@@ -94,7 +93,6 @@ def _intended_host(name: str, mirrors: Collection[str]) -> str:
 
 
 def _endpoints(final: FinalConfig) -> Iterator[_Endpoint]:
-    """Yield every mirror of every registry."""
     for path, mirror in all_at(final.configuration.fields, *_MIRRORS):
         for (_, index), url in all_at(mirror, "endpoints", "*"):
             title, location = final.locate((*path, "endpoints", index))

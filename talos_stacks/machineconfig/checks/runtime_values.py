@@ -22,7 +22,6 @@ _EVICTION_SIGNALS = """
     memory.available allocatableMemory.available pid.available nodefs.available nodefs.inodesFree imagefs.available
     imagefs.inodesFree containerfs.available containerfs.inodesFree"""
 _QUANTITY = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([KMGTPE]i|[numkMGTPE]|[eE][-+]?\d+)?")
-"""The format of a Kubernetes resource quantity."""
 _RESOURCES = (
     *(f"cluster.{section}.resources" for section in ("apiServer", "controllerManager", "scheduler")),
     "KubeProxyConfig:resources",

@@ -111,7 +111,6 @@ def check_kind_and_version(node_patches: NodePatches) -> Iterator[Finding]:
 
 @lru_cache(maxsize=8192)
 def _is_empty(text: str) -> bool:
-    """Return whether a text is valid YAML with no document in it."""
     try:
         return not parse(text)
     except ConfigError:
@@ -173,7 +172,6 @@ def without_deletions(node: Node) -> Node | None:
 
 
 def _without_directives(node: Node) -> Node:
-    """Return a node without its ``$patch`` keys. A map that had no other keys becomes null."""
     if isinstance(node, MappingNode):
         pairs = [(key, _without_directives(value)) for key, value in node.value if not _is_directive(key)]
         return _copy(node, pairs) or ScalarNode(PLAIN, "null", node.start_mark, node.end_mark)
@@ -291,7 +289,6 @@ def _is_secret_placeholder(part: PatchPart, problem: ConfigProblem) -> bool:
 
 
 def _decode_problems(node_patches: NodePatches) -> Iterator[tuple[PatchPart, ConfigProblem, bool]]:
-    """Yield each decoding problem, and whether it is an unknown key."""
     release = release_of(str(node_patches.talos))
     for part in node_patches.parts:
         yield from ((part, *problem) for problem in _decode_document(part.patch.text, part.index, release))
@@ -325,20 +322,17 @@ def _is_valid(text: str, release: Release) -> bool:
 
 
 def _nearest_kind(name: str) -> str:
-    """Return the most similar kind. The common suffix is ignored, since it would make all kinds look similar."""
     kinds = {kind.removesuffix(_KIND_SUFFIX).lower(): kind for kind in DOCUMENTS}
     return kinds.get(nearest(name.removesuffix(_KIND_SUFFIX).lower(), kinds, cutoff=0.7), "")
 
 
 def _nesting_hint(part: PatchPart, path: Path) -> str:
-    """Suggest nesting a top-level key under machine or cluster, if it belongs there."""
     top = struct_of(part.document) if part.document.is_main and len(path) == 1 else None
     sections = [root.name for root in (top.fields if top else ()) if path[0] in _field_names(root.type)]
     return f"move it under {' or '.join(f'{section}:' for section in sections)}" if sections else ""
 
 
 def _spelling_hint(kind: Type | None, path: Path) -> str:
-    """Suggest the valid key that is most similar to a misspelled one."""
     *above, name = path
     for part in above:
         if isinstance(kind, Struct):

@@ -75,7 +75,6 @@ def _topics(topology: Topology, patches: Sequence[Patch]) -> dict[str, str]:
 
 
 def _link_files(topology: Topology, node: Node, patches: Sequence[Patch]) -> set[str]:
-    """Return the files that configure a node's network links."""
     own = NodePatches(topology, node, patches)
     parts = [*own.of_kind(*LINK_KINDS), *(part for part, _ in own.v1alpha1_fields("machine", "network", "interfaces"))]
     return {part.patch.file for part in parts}

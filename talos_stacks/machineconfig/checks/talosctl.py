@@ -80,7 +80,6 @@ def _problems(program: str, mode: str, text: str) -> tuple[str, ...]:
 
 
 def _parse_errors(output: str) -> Iterator[str]:
-    """Yield the innermost lines of Go's nested error lists. The enclosing lines only give counts."""
     lines = [(len(match[1].expandtabs(4)), match[2].strip()) for match in _PROBLEM.finditer(output)]
     for index, (_, text) in enumerate(lines):
         if not re.search(r"\d+ errors? occurred:$", text) or index + 1 == len(lines):

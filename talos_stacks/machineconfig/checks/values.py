@@ -85,7 +85,6 @@ def _decoded_value(entry: Entry, kind: Type) -> str:
 
 
 def _plain(entry: Entry) -> str:
-    """Return the text of an unquoted, untagged scalar, or "" for any other node."""
     return str(entry.node.value) if isinstance(entry.node, ScalarNode) and entry.node.tag == PLAIN else ""
 
 

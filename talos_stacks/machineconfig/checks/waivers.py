@@ -70,7 +70,6 @@ _HARMLESS_FIELDS = {
 
 
 def is_duplicate(finding: Finding, other: Finding) -> bool:
-    """Return whether ``finding`` duplicates ``other``, or is a consequence of it."""
     if other.check == "node-mask" and other.location.is_in_stack_file:  # Talos also checks a KubeNetworkConfig
         is_same_subnet = finding.location.document == "KubeNetworkConfig" and finding.value == other.value
         return finding.check == TALOS_REJECTS and is_same_subnet
@@ -110,7 +109,6 @@ def _is_within(location: Location, other: Location) -> bool:
 
 
 def without_indexes(path: Path) -> Path:
-    """Return a path without its list indexes."""
     return tuple(part for part in path if isinstance(part, str))
 
 

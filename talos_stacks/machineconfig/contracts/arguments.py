@@ -11,7 +11,6 @@ NETWORK_KIND = "KubeNetworkConfig"
 MASK_FLAGS = {4: "node-cidr-mask-size-ipv4", 6: "node-cidr-mask-size-ipv6"}
 MASK_KEYS = {4: "nodeCIDRMaskSizeIPv4", 6: "nodeCIDRMaskSizeIPv6"}
 DEFAULT_MASKS = {4: 24, 6: 64}
-"""The default prefix length of a node CIDR, by IP version."""
 MAX_MASK_GAP = 16
 """The largest difference in prefix length between pod subnet and node CIDR that works with any contract."""
 

@@ -71,7 +71,6 @@ Converter = Callable[[Any, Path], Iterable[Put]]
 
 
 def deletion(kind: str, name: str = "") -> Put:
-    """Return the deletion of a document."""
     return Put(kind, (PATCH,), "delete", name)
 
 
@@ -127,7 +126,6 @@ def _is_true(value: Any) -> bool:
 
 
 def _decode_pem(value: Any) -> str:
-    """Return the PEM text that a v1alpha1 field has in base64. Raises NotMechanicalError."""
     try:
         return base64.b64decode(_as_text(value), validate=True).decode()
     except ValueError:
@@ -141,7 +139,6 @@ def _key_pair(value: Any) -> dict[str, str]:
 
 
 def _interface(_row: MovedField, value: Any, _: Path) -> Iterator[Put]:
-    """Yield the documents for one interface, with its ports, VLANs, DHCP client and VIP."""
     device = _as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
     _as_public({key: item for key, item in device.items() if key != "wireguard"})
     if "deviceSelector" in device:
@@ -253,7 +250,6 @@ def convert(values: Mapping[str, Any], contract: Contract) -> list[Move]:
 
 
 def without_sources(values: Mapping[str, Any], moves: list[Move]) -> dict[str, Any]:
-    """Return what the moves leave of the values, without the parents that become empty."""
     rest = deep_copy(dict(values))
     for move in reversed(moves):
         parents: list[Any] = [rest]

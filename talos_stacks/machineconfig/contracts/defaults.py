@@ -140,12 +140,10 @@ class Part:
 
     @cached_property
     def paths(self) -> list[tuple[str, ...]]:
-        """The path of each field."""
         return [tuple(field.split(".")) for field in self.fields]
 
     @cached_property
     def kinds(self) -> set[str]:
-        """The kinds of the part's documents."""
         return {*self.other_kinds, *(row.kind for row in MOVED_FIELDS if row.kind and self.has(row.path))}
 
     def has(self, path: Path) -> bool:
@@ -183,5 +181,4 @@ def kept_kinds(declined: Collection[str]) -> dict[str, str]:
 
 
 def kept_fields(declined: Collection[str]) -> tuple[tuple[str, ...], ...]:
-    """Return the fields of the parts in ``versions.withoutDefaults``."""
     return tuple(path for part in PARTS if part.name in declined for path in part.paths)

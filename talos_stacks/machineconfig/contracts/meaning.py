@@ -240,7 +240,6 @@ def _complete_api_server(result: Meaning, documents: Documents) -> None:
 
 
 def _authentication(server: dict[str, Any]) -> dict[str, Any]:
-    """Move the API server's authentication flags to the configuration that has the same effect."""
     arguments = server["extraArgs"] = dict(server.get("extraArgs") or {})
     anonymous = {"enabled": arguments.pop("anonymous-auth", "") == "true"}
     jwt, used = jwt_authenticators(arguments)
@@ -250,7 +249,6 @@ def _authentication(server: dict[str, Any]) -> dict[str, Any]:
 
 
 def _encryption(cluster: dict[str, Any]) -> dict[str, Any]:
-    """Move the encryption keys to the configuration that Talos writes for them."""
     providers = [
         {provider: {"keys": [{"name": name, "secret": secret}]}}
         for provider, name in (("secretbox", SECRETBOX_KEY), ("aescbc", "key1"))

@@ -61,19 +61,16 @@ class ManualStep:
 
 
 def is_rejected(path: Path, contract: Contract) -> bool:
-    """Return whether a v1alpha1 field cannot stay beside the documents that a contract generates."""
     return bool(_replacing_kinds(path, contract))
 
 
 def _replacing_kinds(path: Path, contract: Contract) -> list[str]:
-    """Return the kinds of the documents that take the place of a field, each once."""
     kinds = [kind for field, kind in _rejected_fields(contract) if is_within(path, field)]
     return list(dict.fromkeys(kinds))
 
 
 @cache
 def _rejected_fields(contract: Contract) -> tuple[tuple[Path, str], ...]:
-    """Return each field that the contract rejects, with the kind of the document that replaces it."""
     documents = base_documents("controlplane", "any", "https://any", "", placeholder_bundle(), contract)
     fields = [(field, document.kind) for document in documents for field in conflicting_fields(document.kind)]
     if uses_documents(contract):
@@ -125,7 +122,6 @@ def _moved_flags(values: Mapping[str, Any], component: str) -> Iterator[ManualSt
 
 
 def condition(contract: Contract) -> str:
-    """Return the template line that starts the form for a contract and later ones."""
     return f"{{% if cluster.versions.contract.minor >= {contract.minor} %}}"
 
 
@@ -168,7 +164,6 @@ def _split(template: str) -> tuple[Contract, str, str] | None:
 
 
 def as_template(text: str) -> str:
-    """Return a template that renders a text."""
     return _DELIMITER.sub(lambda match: f'{{{{ "{match[0]}" }}}}', text)
 
 
@@ -191,7 +186,6 @@ class _Document:
 
 
 def _write_documents(text: str, values: Mapping[str, Any], moves: list[Move]) -> list[tuple[str, str]]:
-    """Return the kind and the text of each document for moves out of ``text``, which has ``values``."""
     documents: dict[str, _Document] = {}
     puts = [(move.source, put) for move in moves for put in move.puts]
     for _, put in puts:
@@ -250,7 +244,6 @@ class RewriteOptions:
     """Whether kube-proxy runs. If not, it does not matter that it would ignore its flags."""
 
     def stays(self, path: Path) -> bool:
-        """Return whether a field keeps its form, although it could be converted."""
         return part_of(path) in self.kept_parts or (self.keeps_deprecated and not is_rejected(path, self.contract))
 
 

@@ -46,7 +46,6 @@ def _replace_selector(text: str, path: Path, selector: dict[str, str]) -> str:
 
 
 def with_declined_defaults(text: str, names: Sequence[str]) -> str:
-    """Set ``versions.withoutDefaults``."""
     path = (*_cluster_path(text), "versions", "withoutDefaults")
     return set_value(text, path, [*names]) if names else remove_value(text, path)
 

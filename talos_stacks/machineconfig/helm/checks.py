@@ -28,7 +28,6 @@ _CILIUM_VALUES = {
 
 
 def chart_finding(name: str, message: str, hint: str, *keys: str) -> Finding:
-    """Return a finding for a chart in the stack file."""
     path: Path = ("manifests", "charts", name, *keys)
     return Finding(Location(path=path), message, hint)
 
@@ -47,7 +46,6 @@ def unreproducible_objects(name: str, first: list[ManifestObject], second: list[
 
 
 def floating_images(name: str, rendering: Sequence[ManifestObject]) -> Iterator[Finding]:
-    """Report each image that has no tag, or the tag `latest`."""
     for document in rendering:
         for image in dict.fromkeys(document.floating_images):
             message = f"{document.name} runs {image}, which is not pinned"
@@ -100,7 +98,6 @@ class SortedChart:
 
     @property
     def upgrade_hooks(self) -> list[str]:
-        """The skipped hooks that Helm would run for a new version."""
         return [hook.name for hook in self.skipped if _events(hook) & _UPGRADE]
 
     def losses(self, chart: Chart) -> SkippedHooks:

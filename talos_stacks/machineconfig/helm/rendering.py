@@ -39,7 +39,6 @@ class Helm:
     folder: Path
 
     def pull(self, name: str, chart: Chart) -> Path:
-        """Download a chart and return the path of its archive."""
         destination = self.folder / name
         destination.mkdir()
         if chart.repository.startswith("oci:"):
@@ -71,7 +70,6 @@ class Helm:
 
 
 def digest_of(archive: Path) -> str:
-    """Return an archive's digest in the stack file's format."""
     return f"sha256:{hashlib.sha256(archive.read_bytes()).hexdigest()}"
 
 
@@ -89,7 +87,6 @@ class ManifestObject:
 
     @property
     def metadata(self) -> Mapping[str, Any]:
-        """The object's metadata."""
         return self.value.get("metadata") or {}
 
     @property
@@ -105,12 +102,10 @@ class ManifestObject:
 
     @cached_property
     def leaves(self) -> dict[str, Any]:
-        """All leaf values, by path."""
         return {format_config_path(MAIN, path): value for path, value in leaves(self.value)}
 
     @property
     def floating_images(self) -> Iterator[str]:
-        """The container images that are not pinned by a tag or digest."""
         for path, value in self.leaves.items():
             if _CONTAINERS.search(path) and not _is_pinned(ImageRef.parse(str(value))):
                 yield str(value)

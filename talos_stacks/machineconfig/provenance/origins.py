@@ -44,7 +44,6 @@ class SectionOrigins:
     _base: Origin
 
     def all(self) -> Iterator[tuple[Path, Any, ValueEvents]]:
-        """Yield every value with its path in the document and its steps."""
         for path, value in leaves(self.value):
             yield (*self.path, *path), value, _steps(self._history.at(path), value, self._base)
 
@@ -83,12 +82,10 @@ class Origins:
             return deletions[-1][-1].origin if deletions else None
 
     def all(self) -> Iterator[tuple[str, Path, Any, ValueEvents]]:
-        """Yield every value with its title, path and steps."""
         return ((section.title, *entry) for section in self.sections for entry in section.all())
 
     @cached_property
     def sections(self) -> tuple[SectionOrigins, ...]:
-        """The sections of all documents, in order."""
         return tuple(
             _section(value, self._histories.get(title, NO_HISTORY).at(path), title=title, path=path, base=self.base)
             for title, values in self.documents.items()

@@ -93,7 +93,6 @@ class Origin:
 
     @property
     def path(self) -> str | None:
-        """The file's path relative to the project."""
         return f"{self.folder}{self.file}" if self.file else None
 
     def __str__(self) -> str:
@@ -157,12 +156,10 @@ class Cursor:
 
     @property
     def has_value(self) -> bool:
-        """Whether the patch has a value at this position."""
         return self.value is not MISSING
 
     @property
     def origin(self) -> Origin:
-        """The file and line of this position."""
         return self.source(self.line)
 
     @cached_property
@@ -179,7 +176,6 @@ class Cursor:
         return {name: Cursor(self.source, value, *written.get(name, (None, self.line))) for name, value in entries}
 
     def item(self, index: int) -> "Cursor":
-        """Move to a list entry."""
         node = self.node.value[index] if isinstance(self.node, SequenceNode) else None
         return Cursor(self.source, self.value[index], node, self.line if node is None else line_of(node))
 
@@ -204,7 +200,6 @@ class Trace:
         return history
 
     def record_deletion(self, history: History, path: Path, position: Cursor) -> None:
-        """Record that every value in a history was deleted."""
         self.removed += tuple(
             (self.title, deleted_path, (*steps, ValueEvent(position.origin, steps[-1].value, deleted=True)))
             for deleted_path, steps in history.all(path)

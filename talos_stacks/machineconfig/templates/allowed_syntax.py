@@ -62,7 +62,6 @@ _FOREIGN_ATTRIBUTES: tuple[tuple[type, str], ...] = (
     ),
 )
 _CALLABLE = METHODS | frozenset(f"{_STRING_METHODS} get items keys values changed cycle".split())
-"""Every method name that a template may call."""
 _FUNCTIONS = ("secret", "include", "range")
 EACH, SIZED, JOINED = "each item", "sized value", "joined text"
 """The names of internal filters. They contain a space, so templates cannot use them."""

@@ -21,7 +21,6 @@ from talos_stacks.topology.links import vlan_name
 from talos_stacks.topology.network import is_on_link
 
 _DEFAULT_DESTINATION = {4: "0.0.0.0/0", 6: "::/0"}
-"""The destination of a default route, by IP version."""
 
 
 @dataclass(frozen=True)

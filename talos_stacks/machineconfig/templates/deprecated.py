@@ -86,7 +86,6 @@ _used: ContextVar[set[DeprecatedVariable]] = ContextVar("used")
 
 @contextmanager
 def record_use() -> Iterator[set[DeprecatedVariable]]:
-    """Collect the deprecated variables that templates read within the block."""
     used: set[DeprecatedVariable] = set()
     token = _used.set(used)
     try:

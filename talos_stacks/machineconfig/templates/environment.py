@@ -40,9 +40,7 @@ from talos_stacks.topology import Node, Topology, Zone
 
 NAMES = ("node", "cluster", "facts", "secret", "include")
 _MAX_LISTED = 12
-"""The maximum number of names in a hint."""
 _MAX_NAME_LENGTH = 60
-"""The maximum length of a name in a message."""
 _INDEXABLE: Any = (Mapping, list, tuple, range, str)
 _NUMBER = re.compile("\ue000([0-9]+)\ue001")
 _LEADING = re.compile("(?:\ue000[0-9]+\ue001)*\ue000([0-9]+)\ue001")
@@ -198,7 +196,6 @@ class Sandbox(ImmutableSandboxedEnvironment):
         return result
 
     def call_binop(self, context: MeteredContext, operator: str, left: Any, right: Any) -> Any:  # type: ignore[override]
-        """Apply an operator, unless the result would be unreasonably large."""
         check_arithmetic(operator, left, right)
         context.charge(left, right)
         result = super().call_binop(context, operator, left, right)
@@ -309,7 +306,6 @@ def _failing_line(template: Template, name: str, trace: TracebackType | None) ->
 
 
 def _expressions(line: str) -> str:
-    """Return the expressions and statements on a line, to show what failed."""
     parts = [part.strip() for part in re.findall(r"\{[{%]-?(.*?)-?[%}]\}", line)]
     if len(parts) > 1:
         return f"one of `{'` and `'.join(parts)}` "

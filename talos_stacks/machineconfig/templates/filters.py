@@ -62,7 +62,6 @@ def require_scalar(value: object) -> object:
 
 @pass_context
 def finalize_output(context: MeteredContext, value: object) -> object:
-    """Return a value for output in ``{{ }}``, and charge for its size."""
     shown = require_scalar(value)
     context.charge(shown, reads=False)
     return shown
@@ -203,8 +202,6 @@ FILTERS: dict[str, Any] = {
     **{name: _counted(name, _JINJA_FILTERS[name], _COMPARISONS) for name in _SORTING_FILTERS.split()},
     **{name: _counted(name, function) for name, function in _CUSTOM_FILTERS.items()},
 }
-"""The filters that templates may use, by name."""
 COUNTING: dict[str, Any] = {EACH: _each, SIZED: _sized, JOINED: _joined}
 _JINJA_TESTS: dict[str, Any] = {**JINJA_TESTS}
 TESTS: dict[str, Any] = {name: _counted(name, _JINJA_TESTS[name]) for name in _TESTS.split()}
-"""The tests that templates may use, by name."""

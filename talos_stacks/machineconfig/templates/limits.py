@@ -83,7 +83,6 @@ def in_order(value: Any) -> Iterator[Any]:
 
 
 def join_output(pieces: Iterable[str]) -> str:
-    """Join the pieces of a rendering, enforcing the output limit."""
     collected: list[str] = []
     size = 0
     for piece in pieces:
@@ -103,14 +102,12 @@ def check_arithmetic(operator: str, left: Any, right: Any) -> None:
 
 
 def output_too_large() -> TemplateRejectedError:
-    """Return the error for output that exceeds the size limit."""
     return TemplateRejectedError(
         f"produces more than the patch limit of {MAX_OUTPUT_LENGTH} characters", "make it smaller"
     )
 
 
 def secret_access_error() -> TemplateRejectedError:
-    """Return the error for an operation that depends on a secret's content."""
     return TemplateRejectedError("inspects or modifies the value of a secret", _UNCHANGED_HINT)
 
 

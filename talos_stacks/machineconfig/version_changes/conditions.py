@@ -38,38 +38,31 @@ _MAIN = (V1ALPHA1_KIND, "")
 
 
 def is_control_plane(final: FinalConfig) -> bool:
-    """Return whether the node runs etcd and the API server."""
     return final.node.is_controlplane
 
 
 def lacks_sysctl(final: FinalConfig, keys: tuple[str, ...]) -> bool:
-    """Return whether the config leaves one of the sysctls to Talos."""
     return any(final.find("machine", "sysctls", key) is None for key in keys)
 
 
 def lacks_kernel_argument(final: FinalConfig, name: str) -> bool:
-    """Return whether the node's image neither sets nor removes a kernel argument."""
     arguments = final.topology.image_of(final.node).extra_kernel_args
     return all(argument.removeprefix("-").partition("=")[0] != name for argument in arguments)
 
 
 def has_default_lockdown(final: FinalConfig) -> bool:
-    """Return whether the node has Secure Boot, and leaves the kernel's lockdown mode to Talos."""
     return final.topology.image_of(final.node).secure_boot and lacks_kernel_argument(final, "lockdown")
 
 
 def has_nonfree_nvidia_lts(final: FinalConfig) -> bool:
-    """Return whether the node's image has the proprietary build of NVIDIA's LTS driver."""
     return final.topology.image_of(final.node).has("nonfree-kmod-nvidia-lts")
 
 
 def has_nvidia_toolkit(final: FinalConfig) -> bool:
-    """Return whether the node's image has NVIDIA's container toolkit."""
     return any("nvidia-container-toolkit" in name for name in final.topology.image_of(final.node).extensions)
 
 
 def has_default_oom_handler(final: FinalConfig) -> bool:
-    """Return whether the config leaves the OOM handler to Talos."""
     return all(document.kind != "OOMConfig" for document in final.configuration.documents)
 
 
@@ -79,19 +72,16 @@ def lacks_rbac(final: FinalConfig) -> bool:
 
 
 def deploys_flannel(final: FinalConfig) -> bool:
-    """Return whether the node renders the manifest of Talos's Flannel."""
     return final.node.is_controlplane and final.topology.network.cni == "flannel"
 
 
 def mirrors_old_etcd_registry(final: FinalConfig) -> bool:
-    """Return whether the node has pulled Talos's default etcd image through a mirror."""
     mirrors = final.find("machine", "registries", "mirrors") or {}
     is_mirrored = "gcr.io" in mirrors or "*" in mirrors
     return final.node.is_controlplane and is_mirrored and not final.find("cluster", "etcd", "image")
 
 
 def lacks_nameserver_of_a_family(final: FinalConfig) -> bool:
-    """Return whether the config has nameservers, but none in one of the node's IP families."""
     try:
         families = {ip_address(server).version for server in final.find(*NAMESERVERS) or ()}
     except ValueError:  # a secret, whose family is unknown
@@ -100,7 +90,6 @@ def lacks_nameserver_of_a_family(final: FinalConfig) -> bool:
 
 
 def volumes_with_default_mount(final: FinalConfig) -> list[Document]:
-    """Return the volumes below /var/mnt that do not set ``mount.secure``."""
     volumes = (document for document in final.configuration.documents if document.kind in MOUNTED_KINDS)
     return [volume for volume in volumes if get(volume.values, "mount", "secure") is None]
 
@@ -111,7 +100,6 @@ def filesystems_with_default_mount(final: FinalConfig) -> list[Document]:
 
 
 def inherits_search_domains(final: FinalConfig) -> bool:
-    """Return whether the node runs DHCPv4, and sets no search domains."""
     domains = final.find(*SEARCH_DOMAINS)
     is_cleared = domains == [] and keeps_empty_search_domains(final.talos)
     return not (domains or is_cleared) and uses_dhcp(final)
@@ -137,7 +125,6 @@ def has_default_time_server(final: FinalConfig) -> bool:
 
 
 def has_default_etcd_metrics(final: FinalConfig) -> bool:
-    """Return whether etcd has no listener of its own for metrics."""
     return final.node.is_controlplane and not final.find("cluster", "etcd", "extraArgs", "listen-metrics-urls")
 
 
@@ -150,7 +137,6 @@ def leaves_etcd_http_port_open(final: FinalConfig) -> bool:
 
 
 def has_default_nri(final: FinalConfig) -> bool:
-    """Return whether no part of containerd's config has a section for NRI."""
     return all(NRI_PLUGIN not in part for part in _containerd_parts(final))
 
 
@@ -160,7 +146,6 @@ def has_moved_containerd_section(final: FinalConfig) -> bool:
 
 
 def uses_flex_volume_folder(final: FinalConfig) -> bool:
-    """Return whether an inline manifest or a mount of the kubelet names the FlexVolume folder."""
     manifests = final.all_at("cluster", "inlineManifests", "*", "contents")
     mounts = final.all_at("machine", "kubelet", "extraMounts", "*", "source")
     return any(FLEX_VOLUME_FOLDER in value for _, _, value in (*manifests, *mounts))
@@ -174,7 +159,6 @@ def runs_ipvs_proxy(control_plane: FinalConfig) -> bool:
 
 
 def lacks_ipvs_module(final: FinalConfig) -> bool:
-    """Return whether the config does not load IPVS."""
     return all(module["name"] != "ip_vs" for module in final.find("machine", "kernel", "modules") or ())
 
 
@@ -199,7 +183,6 @@ class _NewerDocument(Document):
 
 
 def with_sysctls(current: Configuration, desired: Configuration, keys: tuple[str, ...]) -> Configuration:
-    """Return ``current`` with the desired values of some sysctls."""
     for key in keys:
         current = _with_field(current, desired, ("machine", "sysctls", key))
     return current

@@ -322,7 +322,6 @@ def _summary(talos: Contract, row: VersionChange) -> str:
 
 
 SUMMARIES = {row.id: _summary(talos, row) for talos, rows in VERSION_CHANGES.items() for row in rows}
-"""The summary of each row as a check, by id."""
 
 
 def changes_between(old: Contract, new: Contract) -> list[tuple[Contract, VersionChange]]:

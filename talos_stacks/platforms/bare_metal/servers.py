@@ -32,7 +32,6 @@ _CONNECT_SECONDS = 5.0
 
 
 def is_power_cycle_confirmed(name: str) -> bool:
-    """Return whether the user has confirmed that a node's server may lose power, whatever it runs."""
     return name in os.environ.get(POWER_CYCLE, "").replace(",", " ").split()
 
 
@@ -162,7 +161,6 @@ def identifiers(uuid: str | None, serials: Iterable[str | None]) -> set[str]:
 
 
 def is_reachable(node: Node) -> bool:
-    """Return whether a node accepts connections on the Talos API port."""
     try:
         with socket.create_connection((str(node.address), TALOS_API_PORT), timeout=_CONNECT_SECONDS):
             return True

@@ -52,7 +52,6 @@ def check_port(
 
 
 def server_usage(flavor: Mapping[str, Any] | None) -> Counter[str]:
-    """Return what a server counts for in the quota."""
     return Counter({"servers": 1, **({"cores": flavor["vcpus"], "MiB of memory": flavor["ram"]} if flavor else {})})
 
 

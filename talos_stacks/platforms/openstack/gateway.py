@@ -100,7 +100,6 @@ class OpenStackGateway(Gateway):
         await self._floating_ip.close(forwards, self._subnet)
 
     def translate_errors(self) -> contextlib.AbstractContextManager[None]:
-        """Raise a CloudError of the block as PortForwardError."""
         return _translate_errors(self._settings)
 
     async def open(self, forwards: Collection[PortForward]) -> str:

@@ -33,11 +33,9 @@ class Project:
         self.new_nodes = [node for node in self.nodes if node.name not in self._servers and not node.adopt]
 
     def deployed(self, kind: str) -> Mapping[str, Mapping[str, Any]]:
-        """Return the outputs of the stack's resources of one kind, by name."""
         return self._access.deployed("openstack", kind)
 
     def flavor_of(self, node: OpenStackNode) -> str | None:
-        """Return the flavor of a node's server in the state."""
         return self._servers.get(node.name, {}).get("flavorName")
 
     def new_volumes(self) -> Iterator[tuple[int, BootVolume | DataVolume]]:
@@ -52,7 +50,6 @@ class Project:
 
 
 def quota_checks(project: Project) -> Checks:
-    """Return a check for each service with a quota."""
     checks = {"compute quota": (_check_compute(project), _ENOUGH), "network quota": (_check_network(project), _ENOUGH)}
     if any(project.new_volumes()):
         checks["volume quota"] = (_check_volumes(project), _ENOUGH)

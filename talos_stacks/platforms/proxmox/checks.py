@@ -37,7 +37,6 @@ class Datastore:
     is_active: bool
 
     def can_hold(self, content_type: str) -> bool:
-        """Return whether new content of a type can be written to it."""
         return self.is_active and content_type in self.content_types
 
 
@@ -51,7 +50,6 @@ class IdOwner:
 
 
 def datastores_of(topology: Topology, settings: ProxmoxSettings, node: ProxmoxNode) -> Names:
-    """Return the datastores of a VM's disks."""
     location = topology.place_of(node)
     names = {(*location, "datastore") if node.datastore else ("platform", "datastore"): settings.datastore_of(node)}
     for name, disk in node.extra_disks.items():
@@ -61,7 +59,6 @@ def datastores_of(topology: Topology, settings: ProxmoxSettings, node: ProxmoxNo
 
 
 def bridges_of(topology: Topology, settings: ProxmoxSettings, node: ProxmoxNode) -> Names:
-    """Return the bridges of a VM's network devices."""
     location = topology.place_of(node)
     names = {(*location, "bridge") if node.bridge else ("platform", "bridge"): settings.bridge_of(node)}
     for index, device in enumerate(node.network_devices):
@@ -71,7 +68,6 @@ def bridges_of(topology: Topology, settings: ProxmoxSettings, node: ProxmoxNode)
 
 
 def mappings_of(topology: Topology, node: ProxmoxNode) -> Names:
-    """Return the resource mappings of a VM's PCI devices."""
     return {(*topology.place_of(node), "pci", index, "mapping"): pci.mapping for index, pci in enumerate(node.pci)}
 
 
@@ -116,7 +112,6 @@ def check_mappings(wanted: Names, host: str, mappings: Mapping[str, Collection[s
 
 
 def needs_free_id(node: ProxmoxNode, state: StateIndex) -> bool:
-    """Return whether a node's ``vmId`` is not that of its VM in the state."""
     vm = state.existing("VmLegacy").get(node.name)
     vm_id = int(vm.outputs.get("vmId") or 0) if vm else None
     return vm_id != node.desired_vm_id(vm_id)
@@ -153,7 +148,6 @@ def keeping_hint(node: str, host: str, vm_id: int) -> str:
 
 
 def removal_command(vm_id: int) -> str:
-    """Return the command that deletes a VM with its disks."""
     return f"qm stop {vm_id}; qm destroy {vm_id} --purge"
 
 

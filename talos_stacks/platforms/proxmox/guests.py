@@ -57,7 +57,6 @@ class VmIdentity:
 
     @classmethod
     def of(cls, vm: StateResource, state: StateIndex) -> Self:
-        """Read the identity of a VM in the state."""
         shared = (item for item in state if item.kind == "PoolLegacy" and item.is_within(tokens.PROXMOX_PLATFORM))
         pools = tuple(str(item.id) for item in shared)
         return cls(vm.name, int(vm.outputs.get("vmId") or 0), recorded_uuid(vm, state), pools)
@@ -110,7 +109,6 @@ class VmIdentity:
 
 
 def forget_command(node: str) -> str:
-    """Return the command that removes a node's VM from the state, and leaves the guest as it is."""
     return f"talos-stacks recover --forget-vm {node}"
 
 
@@ -186,7 +184,6 @@ class LeavingVms:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Read a ``text``."""
         fields = json.loads(text)
         return cls(ProxmoxLogin(**fields["login"]), [VmIdentity(**entry) for entry in fields["identities"]])
 

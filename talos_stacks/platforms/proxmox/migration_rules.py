@@ -216,7 +216,6 @@ def _usable_datastores(host: HostFacts) -> set[str]:
 
 
 def _datastores(config: Json) -> set[str]:
-    """Return the datastores of the VM's disks and of its cloud-init drive."""
     drives = (drive for key, drive in config.items() if _DRIVE.fullmatch(key))
     return {drive.partition(":")[0] for drive in drives if "media=cdrom" not in drive or "-cloudinit" in drive}
 

@@ -23,7 +23,6 @@ from talos_stacks.state.proxmox import known_uuids
 
 _POLL_INTERVAL, _TIMEOUT = 1.0, 600.0  # seconds
 _IDENTITY = ("nodeName", "vmId", "name", "poolId", "tags")
-"""The inputs that identify the VM."""
 
 
 def delete_orphan(pending: StateResource, state: StateIndex, read_config: Callable[[str], Any]) -> str:

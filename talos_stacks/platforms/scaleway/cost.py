@@ -15,12 +15,10 @@ _ROOT_VOLUME_PRODUCTS = {"sbs_volume": _BLOCK_STORAGE.format(5), "l_ssd": "Local
 
 
 def location(topology: Topology) -> str:
-    """Return the zone."""
     return _settings(topology).zone
 
 
 def parts(topology: Topology) -> Iterator[Part]:
-    """Yield the shared resources, then each Instance with its volumes."""
     settings = _settings(topology)
     if settings.makes_a_network:
         yield Part("gateway", settings.gateway.type)

@@ -65,7 +65,6 @@ class ScalewayGateway(Gateway):
 
     @contextlib.contextmanager
     def translate_errors(self) -> Iterator[None]:
-        """Raise a ScalewayError of the block as PortForwardError."""
         try:
             yield
         except ScalewayError as error:

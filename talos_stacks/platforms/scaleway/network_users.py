@@ -15,12 +15,10 @@ _STACK = "stack="
 
 
 def tags_for_stack(stack: str) -> tuple[str, str]:
-    """Return the tags for the resources that a stack's cluster reserves."""
     return CLUSTER_TAG, f"{_STACK}{stack}"
 
 
 def stack_from_tags(tags: Sequence[str]) -> str:
-    """Return the name of the stack in a resource's tags."""
     return next((tag.removeprefix(_STACK) for tag in tags if tag.startswith(_STACK)), "another stack")
 
 
@@ -40,7 +38,6 @@ async def count_addresses(network: str, secret_key: str, project: str) -> Counte
 
 
 def describe_users(by_stack: Mapping[str, int]) -> str:
-    """Name the stacks in the result of `count_addresses`."""
     return join_names(
         f"stack {stack} ({plural(count, 'address', 'addresses')})" for stack, count in sorted(by_stack.items())
     )

@@ -35,7 +35,6 @@ def delete_orphan(pending: StateResource, state: StateIndex, read_config: Callab
 
 
 def _list_request(kind: str, inputs: Mapping[str, Any]) -> tuple[str, Mapping[str, str]] | None:
-    """Return the API path and the query parameters of the list that would contain the resource."""
     zone, project, name = (inputs.get(key, "") for key in ("zone", "projectId", "name"))
     match kind:
         case "Ip":
@@ -80,7 +79,6 @@ def _is_match(item: Mapping[str, Any], inputs: Mapping[str, Any]) -> bool:
 
 
 def _is_in_use(item: Mapping[str, Any]) -> bool:
-    """Return whether an Instance is in a private network, or a volume or an address is attached."""
     return bool(item.get("private_nics") or item.get("resource")) or item.get("status") == "in_use"
 
 
