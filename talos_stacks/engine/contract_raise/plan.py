@@ -15,9 +15,8 @@ from talos_stacks.engine.workspace.editing import edited_content
 from talos_stacks.findings import Finding, did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
-from talos_stacks.machineconfig.contracts.file_edits import Edit, File, replacing_edits, write
+from talos_stacks.machineconfig.contracts.file_edits import Edit, File, node_mask_edits, replacing_edits, write
 from talos_stacks.machineconfig.contracts.meaning import Difference, Meaning, find_differences, meanings_of
-from talos_stacks.machineconfig.contracts.node_masks import node_mask_edits
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions
 from talos_stacks.machineconfig.contracts.stack_file import (
     with_contract,

@@ -5,8 +5,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.core.errors import CliError
+from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.contracts.arguments import NETWORK_KIND, required_masks
+from talos_stacks.machineconfig.contracts.meaning import Meaning
 from talos_stacks.machineconfig.contracts.patch_rewrite import both_forms
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machinery.releases.versions import Contract
+from talos_stacks.machinery.values import get
 from talos_stacks.project.lock import read_file
 from talos_stacks.project.managed_files import FileChange, staged
 
@@ -76,3 +81,33 @@ def _with_lost_comments(old: str, new: str, everything: str) -> str:
     lost = [line for line in lines if line.startswith("#") and line not in everything]
     condition, _, body = new.partition("\n")
     return "\n".join([condition, *lost, body])
+
+
+def node_mask_edits(project: Path, raised: Plan, meanings: Mapping[str, Meaning]) -> list[Edit]:
+    """Return the creation of a patch that gives all nodes the node CIDR masks, unless the stack works without it.
+
+    Only control planes had the masks, as arguments. ``meanings`` are the old configs.
+    """
+    topology = raised.topology
+    masks = dict(required_masks(topology.network.pod_subnets, meanings[topology.controlplanes[0].name]))
+    name = f"patches/all/80-{topology.name}-node-masks.yaml.j2"
+    if not masks or (project / name).exists() or not _lacks_masks(raised, masks):
+        return []
+    lines = [
+        f'{{% if cluster.name == "{topology.name}" %}}',
+        "# Talos compares the pod subnets with these sizes. Arguments of kube-controller-manager override them.",
+        "apiVersion: v1alpha1",
+        f"kind: {NETWORK_KIND}",
+        *(f"{key}: {mask}" for key, mask in masks.items()),
+        "{% endif %}\n",
+    ]
+    return list(replacing_edits(project, {}, {name: "\n".join(lines)}, topology.versions.contract))
+
+
+def _lacks_masks(plan: Plan, masks: Mapping[str, int]) -> bool:
+    for name, patches in plan.patches.items():
+        final = build_shared_config(plan.topology, plan.topology.node(name), patches)
+        network = final.documents.get(NETWORK_KIND) if isinstance(final, FinalConfig) else None
+        if network and not all(get(network, key) for key in masks):
+            return True
+    return False
