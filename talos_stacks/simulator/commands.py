@@ -86,7 +86,6 @@ def _running_lab(lab: Selection) -> Run:
 
 
 def _all_labs(home: Path) -> list[Run]:
-    """Return every lab that has a folder, running or not."""
     folders = sorted(home.iterdir()) if home.is_dir() else []
     return [Run(folder.name, home) for folder in folders if folder.is_dir() and STACK_NAME.fullmatch(folder.name)]
 

@@ -98,5 +98,4 @@ def status(*, at: Path | str | None = None) -> dict[str, Any]:
 
 
 def shutdown(*, at: Path | str | None = None) -> None:
-    """Power off all machines and stop the simulator."""
     call("shutdown", at=at)

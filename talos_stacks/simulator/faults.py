@@ -108,7 +108,6 @@ class Faults:
                 self._notify(machine, fault, False)
 
     def is_active(self, machine: str, name: str) -> bool:
-        """Return whether a fault is active."""
         return name in self._active.get(machine, {})
 
     def value(self, machine: str, name: str, argument: str) -> float:

@@ -221,7 +221,6 @@ class Journal:
             self._file = None
 
     def watch(self, watcher: Callable[[Entry], None]) -> None:
-        """Call ``watcher`` with every new entry, after it is written."""
         self._watchers.append(watcher)
 
     def add_secrets(self, values: Iterable[str]) -> None:
@@ -240,11 +239,9 @@ class Journal:
             self.violation("secret in a log", machine, where=f"journal entry {str(event)!r}")
 
     def violation(self, invariant: str, machine: str = "", **fields: object) -> None:
-        """Record an invariant violation."""
         self._write({"machine": machine, "event": JournalEvent.VIOLATION, "invariant": invariant, **fields})
 
     def violations(self) -> list[Entry]:
-        """Return all violations so far."""
         return [entry for entry in self.entries if entry["event"] == JournalEvent.VIOLATION]
 
     def events(self, event: JournalEvent, machine: str | None = None) -> list[Entry]:

@@ -55,7 +55,6 @@ class Run:
 
     @property
     def folder(self) -> Path:
-        """The lab's folder."""
         return self.home / self.stack
 
     @property
@@ -75,7 +74,6 @@ class Run:
 
     @property
     def journal(self) -> Path:
-        """The event journal."""
         return self.folder / "journal.jsonl"
 
     @property
@@ -105,7 +103,6 @@ class Run:
 
     @property
     def backend(self) -> str:
-        """The URL of the lab's Pulumi backend."""
         return f"file://{self.folder / 'state'}"
 
     def lock(self, purpose: str) -> Path:
@@ -154,12 +151,10 @@ class Run:
         return context
 
     def remove(self) -> None:
-        """Delete the lab's folder and socket."""
         self.socket.unlink(missing_ok=True)
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def environment(self) -> dict[str, str]:
-        """Return the environment for a command inside the lab."""
         inherited = {
             name: value for name, value in os.environ.items() if not name.lower().startswith(EXCLUDED_PREFIXES)
         }

@@ -196,7 +196,6 @@ class StackFile:
 
     @property
     def factory(self) -> str:
-        """The URL of the Image Factory."""
         return str(self.cluster.get("imageFactory") or _FACTORY)
 
     @property
@@ -216,12 +215,10 @@ class StackFile:
 
     @property
     def cloud_port(self) -> int:
-        """The port of that API."""
         return _port(self.cloud_api) or HTTPS
 
     @property
     def openstack_region(self) -> str:
-        """The OpenStack region."""
         return str(mapping(self.cluster.get("platform")).get("region", ""))
 
     @property
@@ -259,7 +256,6 @@ class StackFile:
 
     @property
     def addresses(self) -> list[IPv4Address | IPv6Address]:
-        """All addresses that must be reachable in the lab."""
         hosts = [*self.vips, _host(self.factory), _host(str(self.cluster.get("endpoint", ""))), *self.load_balancers]
         hosts += [address for address, _ in self.remote_forwards()]
         machines = [entry["address"] for entry in self.kubeadm] + [
@@ -269,12 +265,10 @@ class StackFile:
 
     @property
     def vips(self) -> list[str]:
-        """The virtual IPs of the control plane."""
         return _as_list(mapping(self.cluster.get("network")).get("vip"))
 
     @property
     def load_balancers(self) -> list[str]:
-        """The addresses of the load balancer in front of the Kubernetes API."""
         configured = mapping(self.cluster.get("apiServer")).get("loadBalancers")
         parsed = [parse_address(str(address)) for address in configured] if isinstance(configured, list) else []
         if self.kubeadm and not parsed and not self.vips and self.endpoint_host not in self.control_planes:
@@ -294,12 +288,10 @@ class StackFile:
 
     @property
     def endpoint_port(self) -> int:
-        """The port of the cluster endpoint."""
         return _port(str(self.cluster.get("endpoint", ""))) or KUBERNETES_API_PORT
 
     @property
     def endpoint_host(self) -> str:
-        """The host of the cluster endpoint."""
         return _host(str(self.cluster.get("endpoint", ""))) or next(iter([*self.vips, *self.control_planes]), "")
 
     @property
@@ -312,7 +304,6 @@ class StackFile:
 
     @property
     def factory_port(self) -> int:
-        """The port of the Image Factory."""
         return _port(self.factory) or (80 if self.factory.startswith("http://") else HTTPS)
 
     @property
@@ -446,7 +437,6 @@ def read(name: str, folder: Path) -> StackFile:
 
 
 def strings_in(value: Any) -> Iterator[str]:
-    """Yield every string in nested mappings and lists."""
     return (item for _, item in walk(value) if isinstance(item, str))
 
 
@@ -470,7 +460,6 @@ def _port(url: str) -> int | None:
 
 @lru_cache(maxsize=1024)
 def parse_address(text: str) -> IPv4Address | IPv6Address | None:
-    """Return the IP address in ``text``, or None if it is not one."""
     try:
         return ip_address(text)
     except ValueError:

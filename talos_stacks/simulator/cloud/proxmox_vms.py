@@ -88,7 +88,6 @@ class Vms:
         return found
 
     def task_status(self, upid: str) -> dict[str, Any]:
-        """Return the status of a task."""
         _, host, process_id, _, _, kind, number, *_ = upid.split(":")
         task = {"upid": upid, "node": host, "type": kind, "id": number}
         if upid in self._exit_statuses:

@@ -46,7 +46,6 @@ class Systems(AbstractSystemsDriver):  # type: ignore[misc]
 
     @property
     def systems(self) -> list[str]:
-        """The UUIDs of the machines."""
         return list(self._simulation.machines)
 
     def uuid(self, identity: str) -> str:
@@ -54,7 +53,6 @@ class Systems(AbstractSystemsDriver):  # type: ignore[misc]
         return self._machine(identity).hardware.uuid
 
     def name(self, identity: str) -> str:
-        """Return the machine's name in the lab."""
         return self._machine(identity).name
 
     def get_power_state(self, identity: str) -> str:

@@ -214,7 +214,6 @@ class Gateways:
         self._rules: dict[str, tuple[Gateway, dict[str, Any]]] = {}
 
     async def answer(self, request: Request) -> Response:
-        """Handle a request."""
         url, gateways = urlsplit(request.path), self._list_gateways()
         for rule_id in [key for key, (gateway, _) in self._rules.items() if gateway not in gateways]:
             self._close_port(rule_id)  # a rule is deleted with its gateway
@@ -296,7 +295,6 @@ class Api:
         self._offers = offers(cluster)
 
     async def answer(self, request: Request) -> Response:
-        """Handle a request."""
         if request.headers.get("x-auth-token") != self._key or self._store.is_revoked(self._key):
             return Response.of({"message": "authentication is denied"}, HTTPStatus.UNAUTHORIZED)
         url = urlsplit(request.path)
@@ -317,7 +315,6 @@ class Api:
         return _NOT_FOUND
 
     def _answer_instances(self, method: str, zone: str, path: list[str], query: _Query) -> Response:
-        """Handle a request for the Instance types, or for one Instance."""
         if path[0] == "products":
             stock = {name: {"availability": "available"} for name in self._offers}
             return _page("instance", "servers", stock if path[-1] == "availability" else self._offers, query)
@@ -399,7 +396,6 @@ class ScalewayLoadBalancer(LoadBalancer):
         self._store, self._address = store, address
 
     def backends(self) -> list[tuple[str, int]]:
-        """Return the backend servers of the frontends on this address and port."""
         inventory = self._store.read()["things"]
         frontends = (
             item for item in inventory.values() if (item["kind"], item.get("port")) == ("frontend", self._port)

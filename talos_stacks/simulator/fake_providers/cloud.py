@@ -46,11 +46,9 @@ class Cloud:
         return {resource_id: entry for layer in layers for resource_id, entry in self.preexisting_in(layer).items()}
 
     def check_configuration(self, config: Properties) -> list[Failure]:
-        """Return the errors in a provider configuration."""
         raise NotImplementedError
 
     def configure(self, config: Properties) -> None:
-        """Apply a valid provider configuration."""
         raise NotImplementedError
 
     def default_location(self, schema: ResourceSchema) -> Properties:
@@ -62,7 +60,6 @@ class Cloud:
         raise NotImplementedError
 
     def generate_id(self, planned: Properties) -> str:
-        """Return an id for a new resource."""
         return str(uuid.uuid4())
 
     @contextlib.contextmanager
@@ -81,7 +78,6 @@ class Cloud:
             await self.machines.set_disks(server_id.rpartition("/")[2], disks)
 
     def exists(self, resource_id: str) -> bool:
-        """Return whether a resource exists."""
         return resource_id in self._store.read()["things"]
 
     def limit(self, kind: str) -> int | None:
@@ -108,7 +104,6 @@ def dependents(inventory: Inventory, resource_id: str, kind: str | None = None) 
 
 
 def dependent_ids(inventory: Inventory, resource_id: str, kind: str) -> list[str]:
-    """Return the IDs of the resources of one kind that depend on a resource."""
     return [key for key, entry in inventory.items() if entry["kind"] == kind and resource_id in entry["uses"]]
 
 
@@ -131,7 +126,6 @@ class CloudResource(Resource):
         self._cloud = cloud
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Fill in the default location and the computed outputs."""
         computed = {name: (state or {}).get(name, UNKNOWN) for name in self.computed}
         return {**self._cloud.default_location(self.schema), **computed, **inputs}
 
@@ -144,11 +138,9 @@ class CloudResource(Resource):
         return True
 
     def new_id(self, planned: Properties) -> str:
-        """Return the id for a new resource."""
         return self._cloud.generate_id(planned)
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Create the resource if the quota allows it."""
         self._cloud.authorize(planned)
         resource_id = self.new_id(planned)
         with self._cloud.transaction() as inventory:
@@ -159,7 +151,6 @@ class CloudResource(Resource):
         return resource_id, dict(planned)
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the state if the resource still exists."""
         self._cloud.authorize(state)
         return state if self._cloud.exists(resource_id) else None
 
@@ -176,7 +167,6 @@ class CloudResource(Resource):
         return resource_id, location | reported
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the resource."""
         self._cloud.authorize(planned)
         with self._cloud.transaction() as inventory:
             if resource_id not in inventory:
@@ -185,7 +175,6 @@ class CloudResource(Resource):
         return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Delete the resource, unless another one depends on it."""
         self._cloud.authorize(state)
         with self._cloud.transaction() as inventory:
             if blockers := dependents(inventory, resource_id):
@@ -230,11 +219,9 @@ class CloudProvider(Provider):
         self.resources = by_token(*(kind(cloud) for kind in kinds))
 
     def check_configuration(self, config: Properties) -> list[Failure]:
-        """Return the cloud's validation errors."""
         return self._cloud.check_configuration(config)
 
     async def configure(self, config: Properties) -> None:
-        """Validate the configuration and pass it to the cloud."""
         if failures := self.check_configuration(config):
             raise ProviderError("; ".join(failure.reason for failure in failures))
         self._cloud.configure(config)

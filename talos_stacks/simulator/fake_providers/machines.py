@@ -118,7 +118,6 @@ class SimulatorClient:
             await asyncio.sleep(_DELETION_SECONDS / speed())
 
     async def power(self, uuid: str, state: str) -> None:
-        """Power a machine ``on`` or ``off``, or ``cycle`` it."""
         await self._send(control.set_power, uuid, state)
 
     async def set_disks(self, uuid: str, disks: list[dict[str, Any]]) -> None:
@@ -126,11 +125,9 @@ class SimulatorClient:
         await self._send(control.call, "disks", machine=uuid, disks=disks)
 
     async def set_address(self, uuid: str, address: str) -> None:
-        """Change the address that a machine, if it exists, gets from its platform."""
         await self._send(control.call, "address", machine=uuid, address=address)
 
     async def set_user_data(self, uuid: str, text: str) -> None:
-        """Change the user data of a machine, if it exists."""
         await self._send(control.call, "user-data", machine=uuid, text=text)
 
     async def set_connected(self, uuid: str, *, is_connected: bool) -> None:

@@ -85,7 +85,6 @@ class Resource:
         return state
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
-        """Import an existing resource, and return its id and state."""
         raise ProviderError(f"{self.schema.token} does not support import")
 
     def adjust_imported_inputs(self, inputs: Properties, state: Properties) -> Properties:
@@ -112,7 +111,6 @@ class Provider:
     functions: Mapping[str, Callable[[Properties], Properties | Awaitable[Properties]]] = MappingProxyType({})
 
     def check_configuration(self, config: Properties) -> list[Failure]:
-        """Validate a configuration that matches the schema."""
         return []
 
     async def configure(self, config: Properties) -> None:

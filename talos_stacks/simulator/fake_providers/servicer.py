@@ -203,7 +203,6 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         return resource
 
     async def Check(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:
-        """Check a resource's inputs."""
         async with Call(context):
             resource = self._resource(request.urn)
             inputs, declared = decode(request.news), resource.schema.inputs
@@ -218,7 +217,6 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             )
 
     async def Diff(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:
-        """Compute the changes and replacements."""
         async with Call(context):
             resource = self._resource(request.urn)
             state, inputs, planned = await _plan_update(resource, request)
@@ -228,7 +226,6 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             return response
 
     async def Create(self, request: proto.CreateRequest, context: Context) -> proto.CreateResponse:
-        """Create a resource, or preview its creation."""
         async with Call(context):
             resource = self._resource(request.urn)
             inputs = _configuration(resource, decode(request.properties))
@@ -267,7 +264,6 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             )
 
     async def Update(self, request: proto.UpdateRequest, context: Context) -> proto.UpdateResponse:
-        """Update a resource, or preview its update."""
         async with Call(context):
             resource = self._resource(request.urn)
             _, inputs, planned = await _plan_update(resource, request)
@@ -278,14 +274,12 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             return proto.UpdateResponse(properties=_outputs(resource, planned))
 
     async def Delete(self, request: proto.DeleteRequest, context: Context) -> empty_pb2.Empty:
-        """Delete a resource."""
         async with Call(context), self._logging_errors(request.urn):
             resource = self._resource(request.urn)
             await resource.delete(request.id, _stored_state(resource, request.properties))
             return empty_pb2.Empty()
 
     async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:
-        """Call a function."""
         async with Call(context):
             if request.tok not in self._provider.functions:
                 raise ProviderError(f"{request.tok} is not simulated")
@@ -296,7 +290,6 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             return response
 
     async def CheckConfig(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:
-        """Check the provider's own configuration."""
         async with Call(context):
             config = without_nulls(decode(request.news))
             plain = _plain_configuration(self._provider.configuration, config)
@@ -310,7 +303,6 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         return _diff_response(decode(request.olds), decode(request.news), ())
 
     async def Configure(self, request: proto.ConfigureRequest, context: Context) -> proto.ConfigureResponse:
-        """Apply the provider's configuration."""
         async with Call(context):
             config = without_nulls(decode(request.args))
             await self._provider.configure(_plain_configuration(self._provider.configuration, config))

@@ -48,7 +48,6 @@ class Store:
         )
 
     def read(self) -> State:
-        """Return the current state."""
         state = json.loads(self._path.read_text(encoding="utf-8")) if self._path.exists() else {}
         return {section: state.get(section, {}) for section in self._sections}
 

@@ -101,7 +101,6 @@ def _with_signatures(value: Value) -> Value:
 
 
 def has_unknown(value: Value) -> bool:
-    """Return whether a value is or contains ``UNKNOWN``."""
     return any(item is UNKNOWN for _, item in walk(value))
 
 

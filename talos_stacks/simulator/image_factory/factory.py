@@ -125,15 +125,12 @@ class Handler(BaseHTTPRequestHandler):
         super().__init__(*arguments)
 
     def do_GET(self) -> None:
-        """Send the headers and the body."""
         self._answer(body=True)
 
     def do_HEAD(self) -> None:
-        """Send only the headers."""
         self._answer(body=False)
 
     def do_POST(self) -> None:
-        """Receive a schematic."""
         length = int(self.headers.get("Content-Length") or 0)
         if length > _MAX_SCHEMATIC_SIZE:
             self.close_connection = True

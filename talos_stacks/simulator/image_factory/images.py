@@ -24,7 +24,6 @@ OFFICIAL_EXTENSIONS = frozenset(
     if not line.startswith("#")
     for name in line.split()
 )
-"""The official system extensions."""
 
 _SCHEMA: Mapping[str, Any] = {
     "overlay": {"image": str, "name": str, "options": dict},
@@ -83,23 +82,19 @@ def canonicalize(text: str) -> str:
 
 @cache
 def _customization(text: str) -> Mapping[str, Any]:
-    """Return the ``customization`` section of a canonical schematic."""
     section: Mapping[str, Any] = (next(iter(load(text)), None) or {}).get("customization", {})
     return section
 
 
 def extensions_in(text: str) -> tuple[str, ...]:
-    """Return the system extensions of a canonical schematic."""
     return tuple(_customization(text).get("systemExtensions", {}).get("officialExtensions", ()))
 
 
 def kernel_arguments_in(text: str) -> tuple[str, ...]:
-    """Return the extra kernel arguments of a canonical schematic."""
     return tuple(_customization(text).get("extraKernelArgs", ()))
 
 
 def schematic_id(text: str) -> str:
-    """Return the id of a canonical schematic."""
     return hashlib.sha256(text.encode()).hexdigest()
 
 
@@ -212,7 +207,6 @@ class Registry:
     """Return whether a schematic is assumed to be in the real factory, although the lab does not know its content."""
 
     def has_schematic(self, schematic: str) -> bool:
-        """Return whether the factory has a schematic."""
         return schematic in self.schematics or self.was_uploaded_before(schematic)
 
     def pull_error(self, image: str) -> str:

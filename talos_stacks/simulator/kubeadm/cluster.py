@@ -44,7 +44,6 @@ class KubeadmCluster:
         site.simulation.faults.watch(self._on_fault_change)
 
     def find(self, name: str) -> KubeadmMachine | None:
-        """Return a machine by name, address or UUID."""
         names = ((machine, machine.describe()) for machine in self.machines)
         return next(
             (machine for machine, details in names if name in (details["name"], details["address"], details["uuid"])),
@@ -84,7 +83,6 @@ class KubeadmCluster:
             ) from error
 
     async def stop(self) -> None:
-        """Power off and delete every machine."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*(machine.delete() for machine in self.machines))

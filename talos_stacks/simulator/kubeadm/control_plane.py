@@ -38,7 +38,6 @@ class StaticPod:
 
     @property
     def name(self) -> str:
-        """The component's name."""
         return str(self.manifest["metadata"]["name"])
 
     @property
@@ -133,7 +132,6 @@ class StackedEtcd:
 
     @property
     def alive(self) -> bool:
-        """Whether the process is running."""
         return self._child.alive
 
     def join(self, hosts: Sequence[str]) -> None:
@@ -165,7 +163,6 @@ class StackedEtcd:
             await clock.sleep(settings.RETRY, at_least=1.0)
 
     async def kill(self) -> None:
-        """Kill the process, as in a power loss."""
         await self._child.kill()
         self._http.close()
         self._mark_down("power")

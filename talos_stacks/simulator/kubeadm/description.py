@@ -37,7 +37,6 @@ class NodeSpec:
 
     @property
     def is_control_plane(self) -> bool:
-        """Whether etcd and the API server run on it."""
         return self.role == "controlplane"
 
 

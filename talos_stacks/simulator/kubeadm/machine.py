@@ -113,17 +113,14 @@ class KubeadmHost:
             yield local_proxy()
 
     async def label_node(self) -> None:
-        """Add the role labels to a control plane Node."""
         if self._control_plane:
             labels = {"metadata": {"labels": self.node()["metadata"]["labels"]}}
             await self._control_plane.call(f"/api/v1/nodes/{self.name}", "PATCH", labels)
 
     def on_joined(self) -> None:
-        """Record the join in the journal."""
         self.record(JournalEvent.KUBELET_JOINED)
 
     def record(self, event: JournalEvent) -> None:
-        """Write an event of this machine to the journal."""
         self._site.simulation.journal.record(event, self._lab_name)
 
 
@@ -149,7 +146,6 @@ class KubeadmMachine(PoweredMachine):
         self.record(JournalEvent.REGISTERED, address=node.address, kubeadm=True)
 
     async def power_on(self) -> None:
-        """Power the machine on, unless it is on already."""
         if not self._task:
             self._start_task("running", self._run())
 
@@ -171,7 +167,6 @@ class KubeadmMachine(PoweredMachine):
         await self.power_on()
 
     async def delete(self) -> None:
-        """Remove the machine with its disk."""
         self.record(JournalEvent.DELETED)
         await self.power_off()
         shutil.rmtree(self.root, ignore_errors=True)

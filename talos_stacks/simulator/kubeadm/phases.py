@@ -148,7 +148,6 @@ class Kubeadm:
             await self._phase(*phase, config=manifests_config, dry_run="true", dry_run_dir=manifests)
 
     async def create_bootstrap_token(self, node: NodeSpec, root: Path) -> None:
-        """Create the bootstrap token and its RBAC rules."""
         await self._admin_phase(node, root, "bootstrap-token")
 
     async def install_addons(self, node: NodeSpec, root: Path) -> None:

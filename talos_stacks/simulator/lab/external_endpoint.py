@@ -57,7 +57,6 @@ class ExternalEndpoints:
                     self._balancers[address, port] = balancer
 
     def close(self) -> None:
-        """Stop serving."""
         for balancer in self._balancers.values():
             balancer.close()
 

@@ -102,11 +102,9 @@ class Deployment:
 
     @classmethod
     def read(cls, run: Run) -> "Deployment":
-        """Return the record of a lab."""
         return cls(**run.settings().get("deployment", {}))
 
     def save(self, run: Run) -> None:
-        """Store the record in the lab's run.json."""
         run.save(deployment=asdict(self))
 
     def begin(self, files: str, entries: list[journal.Entry]) -> "Deployment":

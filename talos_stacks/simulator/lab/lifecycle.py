@@ -152,7 +152,6 @@ def _real_pulumi(log: Log) -> Path:
 
 
 def _lifecycle_lock(run: Run, log: Log) -> AbstractContextManager[None]:
-    """Serialize the commands that start or stop a lab."""
     return hold(run.lock("world"), lambda: log(f"==> waiting for another command that is starting or stopping {run}"))
 
 

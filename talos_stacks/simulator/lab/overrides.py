@@ -25,7 +25,6 @@ _SECRETS = (("usernameSecret", "bmcUsername", "username"), ("passwordSecret", "b
 
 _SELECTORS = ("namespace", "name", "labelSelector")
 Settings = Mapping[str, Any]
-"""The settings of a running lab."""
 
 
 class Passphrase:
@@ -48,7 +47,6 @@ class Passphrase:
         return cipher_of(self._passphrase, self._salt)
 
     def encrypt(self, value: str) -> str:
-        """Return the ciphertext for a ``secure`` key in a stack file."""
         nonce = os.urandom(12)
         return f"v1:{b64encode(nonce).decode()}:{b64encode(self._cipher.encrypt(nonce, value.encode(), None)).decode()}"
 

@@ -57,7 +57,6 @@ ENCRYPTION_KEYS = ("secretsprovider", "encryptedkey", "encryptionsalt")
 
 
 def write(stack: StackFile, run: Run, root: Path) -> None:
-    """Write Pulumi.yaml and the files of the lab's stacks into the lab's project folder."""
     project = _load(root / "Pulumi.yaml")
     project["main"] = str((root / str(project.get("main") or ".")).resolve())
     runtime = project.get("runtime")

@@ -140,7 +140,6 @@ def _host_number(index: int) -> int:
 
 
 def _random_key() -> str:
-    """Return 32 random bytes in base64."""
     return base64.b64encode(secrets.token_bytes(32)).decode()
 
 

@@ -170,7 +170,6 @@ class Simulator:
         return schematic in self._named_schematics
 
     async def delete(self, machine: str) -> bool:
-        """Delete a machine, and return whether it existed."""
         target = self.simulation.find(machine) or (self.kubeadm and self.kubeadm.find(machine))
         if target:
             await target.delete()
@@ -180,7 +179,6 @@ class Simulator:
         return target is not None
 
     async def power(self, machine: str, state: str) -> dict[str, Any]:
-        """Power a machine on or off, or power-cycle it."""
         target = self._find(machine)
         if state not in ("on", "off", "cycle"):
             raise ValueError(f"invalid power state {state!r}; use on, off or cycle")
@@ -199,12 +197,10 @@ class Simulator:
             target.set_disks([*map(read_disk, disks)])
 
     async def set_address(self, machine: str, address: str) -> None:
-        """Change the address in the cloud-init drive of a VM, if it has a machine."""
         if isinstance(target := self.simulation.find(machine), SimulatedMachine):
             target.set_address(address)
 
     async def set_user_data(self, machine: str, text: str) -> None:
-        """Change the user data of an Instance, if it has a machine."""
         if isinstance(target := self.simulation.find(machine), SimulatedMachine):
             target.set_user_data(text)
 
@@ -221,7 +217,6 @@ class Simulator:
         return target.describe()
 
     async def fault(self, machine: str, fault: str, arguments: dict[str, Any]) -> dict[str, Any]:
-        """Inject a fault, and return the machine's active faults."""
         target = self._find(machine)
         if reason := unsupported_reason(
             fault, kubeadm=isinstance(target, KubeadmMachine), pods=self.simulation.kubernetes is not None
@@ -231,13 +226,11 @@ class Simulator:
         return {"name": target.name, "faults": self.faults.active(target.name)}
 
     async def clear(self, machine: str, fault: str | None = None) -> dict[str, Any]:
-        """Clear one fault or all, and return the machine's active faults."""
         name = self._find(machine).name
         self.faults.clear(name, fault)
         return {"name": name, "faults": self.faults.active(name)}
 
     async def machines(self) -> list[dict[str, Any]]:
-        """Describe every machine."""
         return [machine.describe() for machine in self._all()]
 
     def is_ready(self, address: str) -> bool:
@@ -251,7 +244,6 @@ class Simulator:
         return bool(kubeapi and kubeapi.running)
 
     async def status(self) -> dict[str, Any]:
-        """Return the status of the lab."""
         machines = await self.machines()
         return {
             "pid": os.getpid(),
@@ -267,11 +259,9 @@ class Simulator:
         self.journal.record(JournalEvent.DEFECT, what=what)
 
     async def shutdown(self) -> None:
-        """Request the shutdown."""
         self.shutdown_requested.set()
 
     async def close(self) -> None:
-        """Power off all machines and close the journal."""
         self.simulation.invariants.disable()
         if self.kubeadm:
             await self.kubeadm.stop()

@@ -189,12 +189,10 @@ class Listener:
         self._server = server
 
     def stop_accepting(self) -> None:
-        """Accept no new connections, and keep serving the open ones."""
         if self._server and self._server._server:
             self._server._server.close()
 
     def close(self) -> None:
-        """Stop listening and abort every connection."""
         server, self._server = self._server, None
         if server:
             server.close()
@@ -369,7 +367,6 @@ class ApiPort:
 
     @contextlib.contextmanager
     def track_call(self) -> Iterator[None]:
-        """Count a call as in flight for the duration of the block."""
         self._calls += 1
         self._idle.clear()
         try:
@@ -393,7 +390,6 @@ class ApiPort:
             await self._open()
 
     async def reopen(self) -> None:
-        """Reopen the port with new certificates."""
         async with self._lock:
             await self.close_gracefully()
             await self._open()
@@ -441,7 +437,6 @@ class ApiPort:
         self.close()
 
     def close(self) -> None:
-        """Stop listening and abort every connection."""
         if self._listener:
             self._listener.close()
 

@@ -136,7 +136,6 @@ class ImageCollector:
         self._sweeps = Counter[str]()
 
     async def run(self) -> None:
-        """Sweep until the session ends."""
         while True:
             await self._session.clock.sleep(INTERVAL, at_least=0.1)
             self.sweep()

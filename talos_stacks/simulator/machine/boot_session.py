@@ -161,7 +161,6 @@ class BootSession:
 
     @property
     def hardware(self) -> Hardware:
-        """The machine's hardware."""
         return self.machine.hardware
 
     @property
@@ -191,7 +190,6 @@ class BootSession:
 
     @property
     def containers(self) -> list[Container]:
-        """The newest container of each static pod."""
         return list(self.kubeapi.containers.values()) if self.kubeapi else []
 
     @property
@@ -200,19 +198,15 @@ class BootSession:
         return self.simulation.frozen.get(self.settings.cluster_key)
 
     def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
-        """Write an event of this machine to the journal."""
         self.machine.record(event, **fields)
 
     def fault(self, name: str) -> bool:
-        """Return whether a fault is active on this machine."""
         return self.machine.fault(name)
 
     def fault_value(self, name: str, argument: str) -> float:
-        """Return an argument of a fault, or 0 if the fault is not active."""
         return self.machine.fault_value(name, argument)
 
     def can_send_to(self, address: str) -> bool:
-        """Return whether the machine's routes get a packet to an IP address."""
         return self._routing.can_send_to(address)
 
     def peers(self) -> Iterator[NodeView]:
@@ -360,7 +354,6 @@ class BootSession:
         self._start_vip_elections()
 
     def start_kubelet(self) -> None:
-        """Start the kubelet."""
         self.kubelet_service.start()
         self.start_service(apply_node(self))
 

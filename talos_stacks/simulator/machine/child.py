@@ -27,7 +27,6 @@ class ChildProcess:
 
     @property
     def alive(self) -> bool:
-        """Whether the process is running."""
         return self._process is not None and self._process.returncode is None
 
     def output(self) -> str:
@@ -66,7 +65,6 @@ class ChildProcess:
             self._signal(signal.SIGCONT)
 
     async def wait(self) -> int:
-        """Wait for the process to exit, and return its exit code."""
         return await self._process.wait() if self._process else 0
 
     async def stop(self) -> None:

@@ -26,7 +26,6 @@ class KernelLog:
         self.lines: deque[str] = deque(maxlen=_LINES)
 
     def write(self, message: str) -> None:
-        """Append a line."""
         self.lines.append(f"user: warning: [{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}]: {message}")
 
 
@@ -37,13 +36,11 @@ class ControllerLog:
         self.lines: deque[str] = deque(maxlen=_LINES)
 
     def write(self, controller: str, level: str, message: str, **fields: str) -> None:
-        """Append a line."""
         time = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         context = {"component": "controller-runtime", "controller": controller, **fields}
         self.lines.append(f"{time} {level} {message} {json.dumps(context)}")
 
     def start(self, controller: str) -> None:
-        """Log that a controller starts again."""
         self.write(controller, "DEBUG", "controller starting")
 
     def fail(self, controller: str, errors: Sequence[str]) -> None:
@@ -160,7 +157,6 @@ class Routing:
         self.load()
 
     def can_send_to(self, address: str) -> bool:
-        """Return whether a packet gets to an IP address."""
         if self._wiring is None:
             return True
         if address not in self._results:

@@ -27,7 +27,6 @@ def find_secrets(value: object, key: str = "") -> Iterator[str]:
 
 
 def section(value: object) -> Document:
-    """Return the value if it is a mapping, else an empty mapping."""
     return value if isinstance(value, Mapping) else {}
 
 
@@ -40,7 +39,6 @@ def decode_ca(value: object) -> CertificateAuthority:
 
 
 def bare_address(value: object) -> str:
-    """Return an address without its prefix length."""
     try:
         return str(ipaddress.ip_interface(str(value)).ip)
     except ValueError:

@@ -42,7 +42,6 @@ class Discovery:
         self._affiliates: dict[tuple[str, str], Affiliate] = {}
 
     def refresh(self, node: NodeView) -> None:
-        """Store an update from a running machine."""
         hardware, settings = node.hardware, node.settings
         self._affiliates[(settings.cluster_key, hardware.uuid)] = Affiliate(
             hardware.uuid,
@@ -54,7 +53,6 @@ class Discovery:
         )
 
     def remove(self, uuid: str) -> None:
-        """Remove a machine that is leaving its cluster."""
         self._affiliates = {key: affiliate for key, affiliate in self._affiliates.items() if affiliate.uuid != uuid}
 
     def members(self, cluster: str) -> Iterator[Affiliate]:
@@ -80,12 +78,10 @@ class Simulation:
     journal: Journal
     faults: Faults
     etcd: Path
-    """The real etcd binary."""
     workdir: Path
     """Holds one directory per machine, until that machine is deleted."""
     registry: Registry = field(default_factory=Registry)
     etcdutl: Path = Path("etcdutl")
-    """The real etcdutl binary."""
     kubernetes: Path | None = None
     """The folder with the real control plane binaries, or None to use the mini API server."""
     manifests_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
@@ -137,7 +133,6 @@ class Simulation:
         self.machines[hardware.uuid] = machine
 
     def forget(self, machine: MachineView) -> None:
-        """Remove a machine."""
         self.machines.pop(machine.hardware.uuid, None)
 
     def find(self, name: str) -> MachineView | None:
@@ -148,7 +143,6 @@ class Simulation:
         return None
 
     def running_nodes(self, cluster_key: str) -> Iterator[NodeView]:
-        """Yield the running nodes that are configured for a cluster."""
         for machine in self.machines.values():
             session = machine.session
             if session and session.running and session.settings.cluster_key == cluster_key:
@@ -179,15 +173,12 @@ class PoweredMachine:
         self._task: asyncio.Task[None] | None = None
 
     def record(self, event: JournalEvent, **fields: Unpack[Details]) -> None:
-        """Write an event of this machine to the journal."""
         self.simulation.journal.record(event, self.name, **fields)
 
     def fault(self, name: str) -> bool:
-        """Return whether a fault is active on this machine."""
         return self.simulation.faults.is_active(self.name, name)
 
     def fault_value(self, name: str, argument: str) -> float:
-        """Return an argument of a fault, or 0 if the fault is not active."""
         return self.simulation.faults.value(self.name, name, argument)
 
     async def power_off(self) -> None:

@@ -48,7 +48,6 @@ class EtcdClient:
         return EtcdClient(self.hosts, self._http, _REQUIRE_LEADER)
 
     async def call(self, path: str, body: Mapping[str, Any] | None = None, timeout: float = _TIMEOUT) -> dict[str, Any]:
-        """Make a unary call and return the response."""
         value = (await self._post(path, body or {}, timeout)).json()
         return value if isinstance(value, dict) else {}
 
@@ -58,7 +57,6 @@ class EtcdClient:
         return tuple(_member(member) for member in response.get("members", ()))
 
     async def add_learner(self, peer_url: str) -> int:
-        """Add a learner and return its ID."""
         response = await self.call("/v3/cluster/member/add", {"peerURLs": [peer_url], "isLearner": True})
         return int(response["member"]["ID"])
 
@@ -71,11 +69,9 @@ class EtcdClient:
         await self.call("/v3/cluster/member/update", {"ID": str(member), "peerURLs": list(peer_urls)})
 
     async def remove(self, member: int) -> None:
-        """Remove a member from the cluster."""
         await self.call("/v3/cluster/member/remove", {"ID": str(member)}, _MEMBERSHIP_TIMEOUT)
 
     async def status(self) -> dict[str, Any]:
-        """Return the status of one member."""
         return await self.call("/v3/maintenance/status")
 
     async def move_leader(self, target: int) -> None:
@@ -114,7 +110,6 @@ class EtcdClient:
         return header
 
     async def get(self, key: str) -> bytes | None:
-        """Return the value of a key, or None."""
         pairs = await self._read(key)
         return base64.b64decode(pairs[0].get("value", "")) if pairs else None
 
@@ -125,7 +120,6 @@ class EtcdClient:
         return {base64.b64decode(kv["key"]).decode(): base64.b64decode(kv.get("value", "")) for kv in pairs}
 
     async def put(self, key: str, value: bytes, lease: str = "0") -> None:
-        """Write one value, optionally attached to a lease."""
         await self.call(
             "/v3/kv/put", {"key": to_base64(key), "value": base64.b64encode(value).decode(), "lease": lease}
         )
@@ -148,7 +142,6 @@ class EtcdClient:
                 return
 
     async def delete(self, key: str) -> None:
-        """Delete one key."""
         await self.call("/v3/kv/deleterange", {"key": to_base64(key)})
 
     async def claim(self, key: str, value: str, lease: str) -> str:

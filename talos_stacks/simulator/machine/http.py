@@ -45,7 +45,6 @@ class Response:
 
     @classmethod
     def of(cls, value: object, status: int = 200) -> "Response":
-        """Return a response with a JSON body."""
         return cls(status, json.dumps(value).encode())
 
     def json(self) -> Any:
@@ -66,7 +65,6 @@ class Request:
 
     @property
     def query(self) -> dict[str, str]:
-        """The query parameters in ``path``."""
         return dict(parse_qsl(urlsplit(self.path).query))
 
 
@@ -129,7 +127,6 @@ class Client:
         return response
 
     def close(self) -> None:
-        """Abort the idle connections."""
         for idle in self._idle.values():
             while idle:
                 idle.pop().abort()
@@ -165,7 +162,6 @@ class _Connection:
 
 
 def _send(connection: h11.Connection, writer: asyncio.StreamWriter, head: _Head, body: bytes) -> None:
-    """Write one whole message."""
     writer.write(b"".join(connection.send(event) or b"" for event in (head, h11.Data(data=body), h11.EndOfMessage())))
 
 
@@ -204,7 +200,6 @@ class HttpServer:
         return server
 
     def close(self) -> None:
-        """Stop listening and abort every connection, as when the process is killed."""
         for server in self._servers:
             server.close()
         for writer in list(self._writers):
@@ -249,7 +244,6 @@ class HttpServer:
 
 
 def _has_pending_connection(servers: Sequence[asyncio.Server]) -> bool:
-    """Return whether a connection is waiting to be accepted."""
     poll = select.poll()  # select() rejects descriptors above 1023, and a large lab has more
     for server in servers:
         for socket in server.sockets:

@@ -206,7 +206,6 @@ class KernelNetwork:
             self._configure(self.links[name], link)
 
     def resolve(self, reference: Reference) -> list[str]:
-        """Return the names of the links that a reference stands for."""
         if isinstance(reference, Selector):
             return [port.name for port in self._ports if port.matches(reference.match)]
         return [name for name, link in self.links.items() if reference in (name, link.alias or name, *link.alt_names)]

@@ -36,14 +36,12 @@ class SimulatedMachine(MachineState):
         self.record(JournalEvent.REGISTERED, address=hardware.address, uuid=hardware.uuid)
 
     async def power_on(self) -> None:
-        """Power the machine on, unless it is on already."""
         if self._task and not self._task.done():
             return
         self.directory.mkdir(parents=True, mode=0o700, exist_ok=True)
         self._start_task("booting", self._boot_loop())
 
     async def delete(self) -> None:
-        """Power the machine off and delete it, with its disk."""
         self.simulation.forget(self)
         self.record_erasure(Erasure.DELETION, [disk.name for disk in self.hardware.disks])
         self.record(JournalEvent.DELETED)
@@ -93,7 +91,6 @@ class SimulatedMachine(MachineState):
                     (self.simulation.workdir / disk.serial).rename(self.directory / "etcd")
 
     def set_address(self, address: str) -> None:
-        """Change the address that the machine gets from its platform or from DHCP."""
         if address != self.hardware.address:
             self.hardware = replace(self.hardware, address=address)
             self.record(JournalEvent.MOVED, address=address)
@@ -226,7 +223,6 @@ class SimulatedMachine(MachineState):
             await self._fault_cleared.wait()
 
     def on_fault_change(self, fault: str, on: bool) -> None:
-        """Handle a fault that was switched on or off."""
         self.record(JournalEvent.FAULT, fault=fault, on=on)
         if not on:
             self._fault_cleared.set()

@@ -38,7 +38,6 @@ class MachineState(PoweredMachine):
 
     @property
     def directory(self) -> Path:
-        """The folder for the machine's etcd data, certificates and logs."""
         return self.simulation.workdir / self.hardware.uuid
 
     @property
@@ -72,13 +71,11 @@ class MachineState(PoweredMachine):
             self.disk.configuration = text
 
     def install(self, image: str, text: str | None) -> None:
-        """Write Talos and the configuration to an empty disk."""
         self.disk.configuration = text
         arguments = system_disk.grub_arguments(parse_config(text or ""), self.next_entry, with_lifecycle_service=False)
         self.add_boot_entry(image, image_version(image, self.hardware.talos_version), arguments)
 
     def add_boot_entry(self, image: str, version: str, grub_arguments: list[str] | None = None) -> None:
-        """Write a Talos version to the disk, for the next boot."""
         running = self.disk.default
         if grub_arguments is None or self.hardware.uefi or system_disk.is_secure_boot(image):
             cmdline = self._image_cmdline(image_schematic(image))
@@ -131,6 +128,5 @@ class MachineState(PoweredMachine):
         self.snapshot.unlink(missing_ok=True)
 
     def wipe_etcd(self) -> None:
-        """Delete the etcd data."""
         self.member = 0
         shutil.rmtree(self.directory / "etcd", ignore_errors=True)

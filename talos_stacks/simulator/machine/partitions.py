@@ -80,11 +80,9 @@ class Partitions:
         return meta.disk if meta else ""
 
     def find(self, label: str) -> Partition | None:
-        """Return the partition with a label."""
         return next((partition for partition in self if partition.label == label), None)
 
     def on(self, disk: str) -> list[Partition]:
-        """Return the partitions of a disk."""
         return [partition for partition in self if partition.disk == disk]
 
     def format_of(self, disk: str) -> str:
@@ -121,7 +119,6 @@ class Partitions:
             self._all[-1] = replace(self._all[-1], number=_IMAGE_META, gap=_IMAGE_GAP)
 
     def rename_disks(self, paths: Mapping[str, str]) -> None:
-        """Follow disks to their new paths."""
         for partition in self:
             partition.disk = paths.get(partition.disk, partition.disk)
 
@@ -246,7 +243,6 @@ def has_legacy_selector(settings: Settings) -> bool:
 
 
 def path_expression(path: str) -> str:
-    """Return a CEL selector for a device path or a link to one."""
     quoted = json.dumps(path)
     return f"{quoted} in disk.symlinks" if path.startswith("/dev/disk/") else f"disk.dev_path == {quoted}"
 

@@ -77,7 +77,6 @@ def issued_by(certificate: bytes, authorities: bytes) -> bool:
 
 
 def new_ca(organization: str) -> CertificateAuthority:
-    """Generate a self-signed CA."""
     generated = pki.create_ca(ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC), organization)
     return CertificateAuthority(generated.crt.encode(), generated.key.encode())
 

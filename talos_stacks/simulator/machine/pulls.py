@@ -28,7 +28,6 @@ class PullError(Exception):
 
 
 def etcd_image(session: BootContext) -> str:
-    """Return the image of the etcd service."""
     talos = max(OLDEST_TALOS, min(Contract(1, releases.minor(session.entry.version)), NEWEST_TALOS))
     return session.settings.image("etcd") or f"registry.k8s.io/etcd:{SUPPORT[talos].etcd}.0"
 

@@ -48,5 +48,4 @@ def can_upgrade(host: str, target: str) -> bool:
 
 
 def coredns(version: str) -> str:
-    """Return the CoreDNS version that ships with a Talos version."""
     return "v1.14.2" if minor(version) < INVENTORY else "v1.14.6"

@@ -54,7 +54,6 @@ class Sequences:
         return None
 
     async def finish(self) -> None:
-        """Wait for the running sequence to end."""
         if self._task:
             await asyncio.gather(self._task, return_exceptions=True)
 

@@ -51,12 +51,10 @@ class Settings:
 
     @cached_property
     def machine(self) -> Document:
-        """The ``machine`` section."""
         return section(self._v1alpha1.get("machine"))
 
     @cached_property
     def cluster(self) -> Document:
-        """The ``cluster`` section."""
         return section(self._v1alpha1.get("cluster"))
 
     @property
@@ -72,7 +70,6 @@ class Settings:
 
     @property
     def is_control_plane(self) -> bool:
-        """Whether etcd and the API server run here."""
         return self.role == "controlplane"
 
     @property
@@ -90,7 +87,6 @@ class Settings:
 
     @cached_property
     def os_ca(self) -> CertificateAuthority:
-        """The CA of the Talos API."""
         return decode_ca(self.machine.get("ca"))
 
     @cached_property
@@ -105,7 +101,6 @@ class Settings:
 
     @cached_property
     def kubernetes_ca(self) -> CertificateAuthority:
-        """The Kubernetes CA."""
         return decode_ca(self.cluster.get("ca"))
 
     @cached_property
@@ -121,7 +116,6 @@ class Settings:
 
     @property
     def cluster_name(self) -> str:
-        """The cluster's name."""
         return str(self.cluster.get("clusterName") or "cluster")
 
     @property
@@ -131,7 +125,6 @@ class Settings:
 
     @cached_property
     def endpoint(self) -> tuple[str, int]:
-        """The host and port of the cluster endpoint."""
         url = urlsplit(self.endpoint_url)
         return url.hostname or "", url.port or 443
 
@@ -142,12 +135,10 @@ class Settings:
 
     @cached_property
     def cert_sans(self) -> tuple[str, ...]:
-        """Extra SANs of the Talos API certificate."""
         return tuple(str(name) for name in self.machine.get("certSANs") or ())
 
     @cached_property
     def api_sans(self) -> tuple[str, ...]:
-        """Extra SANs of the API server certificate."""
         return tuple(str(name) for name in section(self.cluster.get("apiServer")).get("certSANs") or ())
 
     @property
@@ -166,7 +157,6 @@ class Settings:
         return str(self.component(component).get("image", ""))
 
     def component(self, key: str) -> Document:
-        """Return the section of a Kubernetes component by its configuration key."""
         return section((self.machine if key == "kubelet" else self.cluster).get(key))
 
     @property
@@ -176,7 +166,6 @@ class Settings:
 
     @property
     def discovery(self) -> bool:
-        """Whether cluster discovery is enabled."""
         return bool(section(self.cluster.get("discovery")).get("enabled", False))
 
     @property
@@ -186,7 +175,6 @@ class Settings:
 
     @property
     def kube_prism_port(self) -> int:
-        """The local port that KubePrism listens at."""
         return int(section(section(self.machine.get("features")).get("kubePrism")).get("port") or 7445)
 
     @property
@@ -202,7 +190,6 @@ class Settings:
 
     @property
     def dns_domain(self) -> str:
-        """The cluster's DNS domain."""
         return str(section(self.cluster.get("network")).get("dnsDomain") or "cluster.local")
 
     @property
@@ -230,12 +217,10 @@ class Settings:
 
     @property
     def pod_subnets(self) -> tuple[str, ...]:
-        """The pod CIDRs."""
         return self._subnets("podSubnets") or ("10.244.0.0/16",)
 
     @property
     def service_subnets(self) -> tuple[str, ...]:
-        """The service CIDRs."""
         return self._subnets("serviceSubnets") or ("10.96.0.0/12",)
 
     @property
@@ -254,12 +239,10 @@ class Settings:
 
     @cached_property
     def vips(self) -> tuple[str, ...]:
-        """The VIPs that the control plane nodes share."""
         return links.vips(self.documents)
 
     @cached_property
     def addresses(self) -> tuple[str, ...]:
-        """The static addresses, without their prefix lengths."""
         return links.addresses(self.documents)
 
     def allows_anonymous(self, path: str) -> bool:
@@ -269,7 +252,6 @@ class Settings:
         return bool(anonymous.get("enabled")) and (not paths or path in paths)
 
     def kind(self, kind: str) -> Iterator[Document]:
-        """Yield the documents of one kind."""
         return (document for document in self.documents if document.get("kind") == kind)
 
     def document(self, kind: str) -> Document:

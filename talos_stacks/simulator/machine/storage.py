@@ -71,7 +71,6 @@ class LonghornDisk:
 
     @property
     def is_usable(self) -> bool:
-        """Whether the disk can hold replicas."""
         return self.spec is not None and not self.is_erased
 
     def change(self, spec: dict[str, Any] | None) -> None:
@@ -125,7 +124,6 @@ class StorageNode:
     """When the evicted pod of each system is gone. On a machine that is down, it never is."""
 
     def pod_state(self, system: str, now: float) -> PodState:
-        """Return the state of a system's pod."""
         if system in self.evicted:
             return PodState.TERMINATING if now < self.evicted[system] else PodState.PENDING
         if not self.is_up:
@@ -162,7 +160,6 @@ class ReplicatedStorage:
         journal.watch(self._handle_entry)
 
     def disable(self) -> None:
-        """Stop following the machines, because the lab is shutting down."""
         self._enabled = False
 
     def snapshot_at(self, moment: float) -> Snapshot:

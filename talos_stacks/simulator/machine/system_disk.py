@@ -56,7 +56,6 @@ class SystemDisk:
 
     @property
     def installed(self) -> bool:
-        """Whether Talos is installed."""
         return self.default is not None
 
     def write(self, image: str, version: str, schematic: str, cmdline: tuple[str, ...] = ()) -> None:

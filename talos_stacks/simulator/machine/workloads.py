@@ -121,7 +121,6 @@ def controller(api_version: str, kind: str, name: str) -> Object:
 
 
 def condition(kind: str, *, is_true: bool) -> Object:
-    """Return an entry of ``status.conditions``."""
     return {"type": kind, "status": str(is_true)}
 
 
@@ -131,7 +130,6 @@ def _stable_id(*parts: object) -> str:
 
 
 def _timestamp(moment: float) -> str:
-    """Format a simulated time."""
     return f"{_EPOCH + timedelta(seconds=moment):%Y-%m-%dT%H:%M:%SZ}"
 
 
@@ -188,7 +186,6 @@ class Rook(Operator):
     system = namespace = "rook-ceph"
 
     def clusters(self) -> Iterator[Object]:
-        """Yield the CephCluster."""
         ceph: Object = {"health": "HEALTH_OK", "lastChecked": _timestamp(self._reported_at)}
         if not self._is_healthy:
             details = {"PG_DEGRADED": {"severity": "HEALTH_WARN", "message": "Degraded data redundancy"}}
@@ -271,7 +268,6 @@ class Longhorn(Operator):
             yield self._object(hostname, spec, status)
 
     def pods(self) -> Iterator[Object]:
-        """Yield the instance managers."""
         for name, node in self._storage.nodes.items():
             if self._state(node) is not PodState.PENDING:
                 owner = controller(LONGHORN_API, "InstanceManager", _instance_manager(name))
@@ -356,7 +352,6 @@ class CloudNativePG(Operator):
         storage.primary = self._choose_primary()
 
     def clusters(self) -> Iterator[Object]:
-        """Yield the Cluster."""
         primary = self._instance(self._storage.primary) if self._storage.primary else ""
         reported = {self._instance(name): since for name, since in self._healthy.items()}
         status = {

@@ -60,7 +60,6 @@ class ExternalNetwork:
         await proxy.accept_from(listener)
 
     def close(self, address: str, port: int) -> None:
-        """Close a forwarded port and drop its connections."""
         self._forwards.pop((address, port)).close()
 
 

@@ -32,7 +32,6 @@ class LoadBalancer:
         self._connections: set[asyncio.Task[None]] = set()
 
     async def listen(self, address: str, port: int) -> None:
-        """Listen on an address. Raises OSError if that fails."""
         await self.accept_from(namespace.create_listener(address, port))
 
     async def accept_from(self, listener: socket.socket) -> None:
@@ -40,7 +39,6 @@ class LoadBalancer:
         self._servers.append(await asyncio.start_server(self._accept, sock=listener))
 
     def close(self) -> None:
-        """Stop listening and drop all connections."""
         for server in self._servers:
             server.close()
         for connection in self._connections:
@@ -68,11 +66,9 @@ class LoadBalancer:
                         pump.cancel()
 
     def admits(self, client: str) -> bool:
-        """Return whether a client with this address may connect."""
         return True
 
     def backends(self) -> Sequence[tuple[str, int]]:
-        """Return the address and port of each current backend."""
         return [(address, self._port) for address in self._control_planes]
 
     async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter] | None:

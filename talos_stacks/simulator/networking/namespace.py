@@ -54,12 +54,10 @@ def can_listen(address: str, port: int = 0) -> bool:
 
 
 def create_listener(address: str, port: int) -> socket.socket:
-    """Listen on an IPv4 or IPv6 address. Raises OSError if that fails."""
     return socket.create_server((address, port), family=socket.AF_INET6 if ":" in address else socket.AF_INET)
 
 
 def bring_up_loopback() -> None:
-    """Bring ``lo`` up."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         result = fcntl.ioctl(control, SIOCGIFFLAGS, struct.pack("16sh14x", b"lo", 0))
         flags = struct.unpack("16sh14x", result)[1]
@@ -88,7 +86,6 @@ def make_all_addresses_local() -> None:
 
 
 def make_address_local(address: str) -> None:
-    """Make one IP address local."""
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     if family == socket.AF_INET6:
         _NONLOCAL_BIND.write_text("1", encoding="utf-8")

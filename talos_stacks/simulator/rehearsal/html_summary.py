@@ -122,7 +122,6 @@ def _spans(changes: Sequence[tuple[float, str, str]], window: tuple[float, float
 
 
 def report_path(stack: StackFile) -> Path:
-    """Return the path of a stack's report."""
     return stack.path.parent / "out" / f"rehearsal-{stack.name}.html"
 
 

@@ -123,7 +123,6 @@ class MachineHistory:
 
     @property
     def state(self) -> State:
-        """The current state."""
         if self._phase is not State.RUNNING:
             return self._phase
         if self._is_upgrading:
@@ -134,7 +133,6 @@ class MachineHistory:
 
     @property
     def is_busy(self) -> bool:
-        """Whether the machine is in the middle of a change."""
         return self.state not in (State.RUNNING, State.OFF, State.MAINTENANCE) or (
             self.state is State.MAINTENANCE and self.software.is_member
         )
@@ -156,7 +154,6 @@ class MachineHistory:
         return ", ".join(step if count == 1 else f"{step} ({count}x)" for step, count in Counter(self.steps).items())
 
     def observe(self, entry: Entry) -> None:
-        """Handle an entry about this machine."""
         event, at = entry["event"], float(entry["at"])
         self._track_cordon(event)
         self._track_power(event)
@@ -323,7 +320,6 @@ class Gap:
 
     @property
     def seconds(self) -> float:
-        """The duration."""
         return self.end - self.start
 
 
@@ -345,7 +341,6 @@ class History:
             self.observe(entry)
 
     def observe(self, entry: Entry) -> None:
-        """Handle the journal's next entry."""
         self.now = float(entry["at"])
         if entry["event"] == JournalEvent.CALL:
             return
@@ -394,7 +389,6 @@ class History:
 
     @property
     def drains(self) -> int:
-        """The number of completed drains."""
         return sum(machine.steps.count(DRAINED) for machine in self.machines.values())
 
     @property

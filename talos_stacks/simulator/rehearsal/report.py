@@ -147,7 +147,6 @@ def available_commands() -> list[str]:
 
 
 def format_status(run: Run, status: Mapping[str, Any]) -> str:
-    """Format the output of ``talos-stacks lab status`` for one lab."""
     machines, events = plural(len(status["machines"]), "machine"), plural(status["events"], "event")
     lines = [f"{run}: {machines}, {events} in {run.journal}"]
     lines.append(f"Image Factory: {status['factory'] or 'unavailable; its hostname needs an isolated network'}")
@@ -160,12 +159,10 @@ def format_status(run: Run, status: Mapping[str, Any]) -> str:
 
 
 def _table(machines: Sequence[Mapping[str, Any]]) -> str:
-    """Format machines as a table with a header."""
     return "\n".join(format_table([_row(machine) for machine in machines]))
 
 
 def format_machine(machine: Mapping[str, Any]) -> str:
-    """Format one machine as a table row."""
     return "  ".join(_row(machine).values())
 
 
@@ -184,7 +181,6 @@ def _row(machine: Mapping[str, Any]) -> dict[str, str]:
 
 
 def format_faults(machine: str, active: Mapping[str, Mapping[str, Any]]) -> str:
-    """Format a machine's active faults as one line."""
     faults = (" ".join([name, *(f"{k}={v:g}" for k, v in arguments.items())]) for name, arguments in active.items())
     return f"{machine}: {', '.join(faults) or 'no fault'}"
 

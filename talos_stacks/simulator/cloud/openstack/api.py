@@ -53,7 +53,6 @@ class Api:
         """The credential of each token. A token stops working together with it."""
 
     async def answer(self, request: Request) -> Response:
-        """Handle a request."""
         if (request.method, request.path) == ("POST", "/v3/auth/tokens"):
             return self._log_in(request)
         credential = self._tokens.get(request.headers.get("x-auth-token", ""))
@@ -144,7 +143,6 @@ async def serve(
 
 
 def _is_complete(auth: Mapping[str, Any]) -> bool:
-    """Return whether an authentication request has all required fields."""
     identity = auth.get("identity") or {}
     if identity.get("methods") == ["application_credential"]:
         credential = identity.get("application_credential") or {}
@@ -155,7 +153,6 @@ def _is_complete(auth: Mapping[str, Any]) -> bool:
 
 
 def _handle_image(change: Transaction, method: str, path: str, _: Any) -> Response:
-    """Show an image."""
     image = path.removeprefix("v2/images/")
     with change() as inventory:
         if method != "GET" or get(inventory, image, "kind") != "image":

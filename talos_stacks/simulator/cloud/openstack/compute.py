@@ -39,7 +39,6 @@ class Compute:
         self._stopping: dict[str, asyncio.Future[object]] = {}
 
     def answer(self, method: str, path: str, body: Any) -> Response:
-        """Show, stop or delete a server, or detach its port. The lab knows no flavor's size, so it lists none."""
         if (method, path) == ("GET", "v2.1/flavors/detail"):
             return Response.of({"flavors": []})
         if path == "v2.1/limits":
@@ -181,7 +180,6 @@ class BootVolumes:
         self._extending: dict[str, asyncio.Future[None]] = {}
 
     def answer(self, method: str, path: str, body: Any) -> Response:
-        """Show a boot volume or the limits, or extend a boot volume."""
         match = re.fullmatch(f"volumes/({_BOOT_VOLUME}([^/]+))(/action)?", path)
         if match is None:
             return _handle_limits(method, path, body)

@@ -57,7 +57,6 @@ def handle_network(change: Transaction, method: str, path: str, _: Any) -> Respo
 
 
 def handle_load_balancer(change: Transaction, method: str, path: str, body: Any) -> Response:
-    """List a pool's members by address, or add or remove a member."""
     url = urlsplit(path)
     pool, _, member = url.path.removeprefix("v2.0/lbaas/pools/").partition("/members")
     with change() as inventory:
@@ -138,7 +137,6 @@ def _describe_port(port: str, inventory: Inventory) -> dict[str, Any]:
 
 
 def _matching_filters(resource_id: str, port: Mapping[str, Any]) -> set[tuple[str, str]]:
-    """Return the query filters that match a port."""
     subnets = {("fixed_ips", f"subnet_id={used}") for used in port["uses"]}
     return {("id", resource_id), ("fixed_ips", f"ip_address={port['address']}"), *subnets}
 
@@ -195,7 +193,6 @@ class _Translation(LoadBalancer):
         return is_admitted(self._floating_ips.inventory(), self._find_port(), self._port, source)
 
     def backends(self) -> list[tuple[str, int]]:
-        """Return the port's address."""
         port = self._floating_ips.inventory().get(self._find_port())
         return [(port["address"], self._port)] if port else []
 

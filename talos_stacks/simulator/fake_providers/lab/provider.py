@@ -31,7 +31,6 @@ class Disk(Resource):
     replaced_by = frozenset({"image"})
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Assign a new ID."""
         return str(uuid.uuid4()), planned
 
 
@@ -75,7 +74,6 @@ class Machine(Resource):
         return name, {**planned, "address": address}
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the state, or None if the machine is gone."""
         return state if await self._machines.exists(_uuid_of(resource_id)) else None
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:

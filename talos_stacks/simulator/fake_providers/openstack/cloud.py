@@ -110,7 +110,6 @@ class Cloud(cloud.Cloud):
     _credential: Sequence[object] = ()
 
     def preexisting_in(self, stack: StackFile) -> cloud.Inventory:
-        """Return the resources that the stack's cluster refers to."""
         return from_cluster(stack.cluster)
 
     def check_configuration(self, config: Properties) -> list[Failure]:
@@ -131,7 +130,6 @@ class Cloud(cloud.Cloud):
         self.region = str(config.get("region") or "")
 
     def default_location(self, schema: ResourceSchema) -> Properties:
-        """Return the region."""
         return {"region": self.region}
 
     def authorize(self, location: Properties) -> None:

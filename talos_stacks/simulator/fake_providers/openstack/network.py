@@ -100,11 +100,9 @@ class RouterInterface(OpenStackResource):
     optional_computed = ("portId",)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the port, whose ID is the interface's."""
         return {"portId": resource_id}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Allocate the gateway address."""
         return allocate_address(inventory[planned["subnetId"]]["gateway"], planned["subnetId"], resource_id, inventory)
 
 
@@ -118,7 +116,6 @@ class FloatingIpAssociate(OpenStackResource):
     optional_computed = ("fixedIp",)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the port's address."""
         return {"fixedIp": inventory[state["portId"]]["address"]}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
@@ -148,11 +145,9 @@ class LoadBalancer(OpenStackResource):
         super().__init__(cloud)
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Allocate the VIP."""
         return allocate_address(planned["vipAddress"], planned["vipSubnetId"], resource_id, inventory)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the VIP's port and network."""
         return {"vipPortId": resource_id, "vipNetworkId": inventory[state["vipSubnetId"]]["uses"][0]}
 
 
@@ -169,7 +164,6 @@ class Listener(OpenStackResource):
     optional_computed = ("defaultPoolId",)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the listener's pool."""
         return {"defaultPoolId": next(iter(dependent_ids(inventory, resource_id, Pool.kind)), "")}
 
 
@@ -218,7 +212,6 @@ class Member(OpenStackResource):
         return await super().import_resource(resource_id.rpartition("/")[2])
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a duplicate member."""
         member = [planned[key] for key in ("poolId", "address", "protocolPort")]
         if any(entry.get("member") == member for other_id, entry in inventory.items() if other_id != resource_id):
             raise ProviderError(f"another member on this pool is already using {planned['address']}")

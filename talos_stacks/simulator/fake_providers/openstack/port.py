@@ -68,7 +68,6 @@ class Port(OpenStackResource):
         return failures
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Allocate the addresses."""
         _check_port_security(planned, inventory[planned["networkId"]])
         attributes: dict[str, Any] = {}
         for attribute, fixed in zip(("address", "second"), planned["fixedIps"], strict=False):
@@ -79,7 +78,6 @@ class Port(OpenStackResource):
         return attributes
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the port's addresses, security groups and server."""
         is_secured = inventory[network_of(resource_id, inventory)].get("port_security", True)
         return {**describe_port(resource_id, inventory), "portSecurityEnabled": is_secured}
 
@@ -98,11 +96,9 @@ class PortSecGroupAssociate(OpenStackResource):
         return f"{planned['portId']}/groups"
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Add the groups."""
         return planned["portId"], (await super().create(planned, inputs))[1]
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the port's groups."""
         return await super().read(self.new_id(state), state)
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
@@ -110,7 +106,6 @@ class PortSecGroupAssociate(OpenStackResource):
         return resource_id, (await super().import_resource(self.new_id({"portId": resource_id})))[1]
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Exchange the added groups."""
         return await super().update(self.new_id(state), state, planned, inputs)
 
     async def delete(self, resource_id: str, state: Properties) -> None:
@@ -121,11 +116,9 @@ class PortSecGroupAssociate(OpenStackResource):
         await super().delete(self.new_id(state), state)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return all groups of the port."""
         return {"allSecurityGroupIds": groups_of(state["portId"], inventory)}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a port without port security."""
         _check_port_security(planned, inventory[network_of(planned["portId"], inventory)])
         return {}
 
@@ -146,19 +139,16 @@ def describe_port(port: str, inventory: Inventory) -> Properties:
 
 
 def attached_server(port: str, inventory: Inventory) -> str:
-    """Return the ID of a port's server, or an empty string."""
     return next(iter(dependent_ids(inventory, port, "server")), "")
 
 
 def groups_of(port: str, inventory: Inventory) -> list[str]:
-    """Return the IDs of a port's security groups."""
     entries = (inventory[port], *dependents(inventory, port, PortSecGroupAssociate.kind))
     used = dict.fromkeys(key for entry in entries for key in entry["uses"])
     return [key for key in used if get(inventory, key, "kind") == SecGroup.kind]
 
 
 def network_of(port: str, inventory: Inventory) -> str:
-    """Return the ID of a port's network."""
     subnet = next(inventory[used] for used in inventory[port]["uses"] if inventory[used]["kind"] == "subnet")
     return str(subnet["uses"][0])
 
@@ -176,5 +166,4 @@ def _check_port_security(port: Properties, network: dict[str, Any]) -> None:
 
 
 def mac(resource_id: str) -> str:
-    """Return a port's MAC address."""
     return "fa:16:3e:" + ":".join(resource_id[index : index + 2] for index in (0, 2, 4))

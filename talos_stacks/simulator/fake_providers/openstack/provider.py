@@ -14,7 +14,6 @@ KINDS = (
     *(storage.Image, server.ServerGroup, server.NovaServer, storage.Volume, storage.VolumeAttach),
     *(network.LoadBalancer, network.Listener, network.Pool, network.Monitor, network.Member),
 )
-"""The simulated resource types."""
 
 
 class Openstack(CloudProvider):

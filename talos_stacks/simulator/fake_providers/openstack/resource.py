@@ -42,12 +42,10 @@ class OpenStackResource(CloudResource):
         return {}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Create the resource and read it."""
         resource_id, created = await super().create(planned, inputs)
         return resource_id, self._read(resource_id, created)
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return what the cloud reports."""
         return None if await super().read(resource_id, state) is None else self._read(resource_id, state)
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
@@ -56,7 +54,6 @@ class OpenStackResource(CloudResource):
         return resource_id, dict.fromkeys(self.unread) | self._read(resource_id, state)
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the resource and read it."""
         return self._read(resource_id, await super().update(resource_id, state, planned, inputs))
 
     def _read(self, resource_id: str, state: Properties) -> Properties:

@@ -75,16 +75,13 @@ class ServerGroup(OpenStackResource):
     cloud_defaults = MappingProxyType({"rules": {"maxServerPerHost": 0}})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject an unknown policy."""
         is_known = inputs.get("policies") in (UNKNOWN, *_POLICIES)
         return [] if is_known else [Failure("policies", f"policies: must be one of {', '.join(_POLICIES)}")]
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store the policy."""
         return {"policy": planned["policies"]}
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the group's servers."""
         return {"members": [key for key, entry in inventory.items() if entry.get("group") == resource_id]}
 
 
@@ -255,7 +252,6 @@ class NovaServer(OpenStackResource):
         await self._cloud.machines.delete(resource_id)
 
     async def _boot(self, resource_id: str, state: Properties) -> None:
-        """Create the server's simulated machine."""
         with self._cloud.transaction() as inventory:
             server = inventory[resource_id]
             image = next(inventory[used]["facts"] for used in server["uses"] if inventory[used]["kind"] == "image")

@@ -62,7 +62,6 @@ class Image(OpenStackResource):
         return await super().create(planned, inputs)
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store the image's Talos version and schematic."""
         return {"facts": self._metadata.get(planned["imageSourceUrl"]) or inventory[resource_id]["facts"]}
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
@@ -92,7 +91,6 @@ class Volume(OpenStackResource):
     optional_computed = ("metadata",)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the volume's attachment."""
         return {
             "attachments": [
                 {"id": resource_id, "instanceId": entry["uses"][0], "device": entry.get("device")}
@@ -117,7 +115,6 @@ class Volume(OpenStackResource):
         return {"size": planned["size"]}
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the volume, and show its size to the server."""
         updated = await super().update(resource_id, state, planned, inputs)
         with self._cloud.transaction() as inventory:
             attachments = dependents(inventory, resource_id, VolumeAttach.kind)
@@ -136,7 +133,6 @@ class VolumeAttach(OpenStackResource):
     optional_computed = ("device",)
 
     def new_id(self, planned: Properties) -> str:
-        """Return ``SERVER/VOLUME``."""
         return f"{planned['instanceId']}/{planned['volumeId']}"
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
@@ -148,17 +144,14 @@ class VolumeAttach(OpenStackResource):
         return {"device": next(device for letter in ascii_lowercase[1:] if (device := f"/dev/vd{letter}") not in taken)}
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
-        """Return the device."""
         return {"device": inventory[resource_id].get("device")}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Attach the volume."""
         created = await super().create(planned, inputs)
         await self._cloud.update_disks(planned["instanceId"], describe_disks)
         return created
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Detach the volume, unless the server is locked."""
         with self._cloud.transaction() as inventory:
             require_unlocked(state["instanceId"], inventory)
         await super().delete(resource_id, state)

@@ -108,7 +108,6 @@ class File(ProxmoxResource):
         return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Remove the file."""
         self._session.reach(state["nodeName"])
         with self._session.store.transaction() as changed:
             changed["files"].pop(_key(resource_id, state), None)

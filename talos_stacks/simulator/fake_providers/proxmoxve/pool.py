@@ -19,7 +19,6 @@ class Pool(ProxmoxResource):
     uses_plugin_sdk = True
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject an invalid pool name."""
         pool = inputs["poolId"]
         if pool is UNKNOWN or all(_NAME.fullmatch(part) for part in pool.split("/")):
             return []
@@ -30,7 +29,6 @@ class Pool(ProxmoxResource):
         return {"members": (state or {}).get("members", []), **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Create the pool, unless its name is taken."""
         self._session.authorize()
         with self._session.store.transaction() as state:
             if planned["poolId"] in state["pools"]:
@@ -46,7 +44,6 @@ class Pool(ProxmoxResource):
         return planned["poolId"], planned
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the pool with its current members, if it still exists."""
         self._session.authorize()
         if resource_id not in self._session.store.read()["pools"]:
             return None
@@ -59,14 +56,12 @@ class Pool(ProxmoxResource):
         return [{"id": f"qemu/{number}", "nodeName": vm["node"], "type": "qemu", "vmId": number} for number, vm in vms]
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
-        """Import a pool by its name."""
         self._session.authorize()
         if (pool := self._session.store.read()["pools"].get(resource_id)) is None:
             raise ProviderError(f"pool '{resource_id}' does not exist")
         return resource_id, {**pool, "poolId": resource_id, "members": self._members(resource_id)}
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Delete the pool, unless it has members."""
         self._session.authorize()
         with self._session.store.transaction() as changed:
             members = [vm for vm, entry in changed["vms"].items() if entry.get("pool") == resource_id]
@@ -93,7 +88,6 @@ class PciMapping(ProxmoxResource):
         return {"mediatedDevices": False, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Create the mapping."""
         self._session.authorize()
         name = planned.get("name")
         if not name:
@@ -105,19 +99,16 @@ class PciMapping(ProxmoxResource):
         return name, planned
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the state if the mapping still exists."""
         self._session.authorize()
         return state if resource_id in self._session.store.read()["pci"] else None
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Change the devices."""
         self._session.authorize()
         with self._session.store.transaction() as changed:
             changed["pci"][resource_id] = {"devices": _devices(planned)}
         return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Remove the mapping."""
         self._session.authorize()
         with self._session.store.transaction() as changed:
             changed["pci"].pop(resource_id, None)

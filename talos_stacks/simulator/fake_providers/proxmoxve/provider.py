@@ -113,9 +113,7 @@ class Proxmoxve(Provider):
         }
 
     def check_configuration(self, config: Properties) -> list[Failure]:
-        """Reject a missing endpoint or missing credentials."""
         return session.check_configuration(config)
 
     async def configure(self, config: Properties) -> None:
-        """Apply the endpoint and credentials."""
         self._session.configure(config)

@@ -65,7 +65,6 @@ class Session:
 
     @property
     def uses_token(self) -> bool:
-        """Whether calls authenticate with an API token."""
         return self.token is not None
 
     def configure(self, config: Properties) -> None:

@@ -64,7 +64,6 @@ class Datastore:
     """The option ``snapshot-as-volume-chain``."""
 
     def is_enabled_on(self, host: str) -> bool:
-        """Return whether a host can use the datastore."""
         return not self.is_disabled and (self.hosts is None or host in self.hosts)
 
 
@@ -97,7 +96,6 @@ def holds_files(datastore: str) -> bool:
 
 
 def check_disk(node: str, datastore: str, subject: str) -> None:
-    """Raise Proxmox VE's error if a datastore cannot hold a VM disk on this host."""
     check_datastore(node, datastore, _DISKS, subject)
 
 

@@ -126,7 +126,6 @@ _UNIQUE = {("disks", "interface"), ("hostpcis", "device")}
 
 
 def check(inputs: Properties) -> list[Failure]:
-    """Return all errors in a VM's inputs."""
     return [
         *_check_values(inputs),
         *_check_lists(inputs),

@@ -56,7 +56,6 @@ def datastores(vm: Properties) -> dict[str, str]:
 
 
 def check_bridges(vm: Properties) -> None:
-    """Raise ProviderError if the host lacks a bridge of the VM."""
     for device in get(vm, "networkDevices", default=[]):
         if not site.has_bridge(vm["nodeName"], device["bridge"]):
             raise ProviderError(f"VM start: bridge '{device['bridge']}' does not exist")

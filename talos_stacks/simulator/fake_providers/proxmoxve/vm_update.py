@@ -102,7 +102,6 @@ def plan_disks(state: Properties | None, disks: Value) -> Value:
 
 
 def create_disks(vm: Properties) -> list[Properties]:
-    """Return the disks of a new VM."""
     stored: Entry = {"has": {"vmId": vm["vmId"], "disks": []}}
     for planned in get(vm, "disks", default=[]):
         stored["has"]["disks"].append(_with_volume(stored, planned))

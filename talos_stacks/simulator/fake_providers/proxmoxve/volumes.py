@@ -21,7 +21,6 @@ Entry = dict[str, Any]
 
 
 def volume_id(disk: Mapping[str, Any]) -> str:
-    """Return ``DATASTORE:NAME``. A disk without a datastore is a device of the host."""
     return ":".join(filter(None, (disk.get("datastoreId"), str(disk.get(PATH)))))
 
 
@@ -117,7 +116,6 @@ def detach(vm: Entry, interface: str) -> None:
 
 
 def apply_pending(vm: Entry) -> None:
-    """Apply all pending changes, as ``vmconfig_apply_pending`` does."""
     for key, value in vm.pop("pending", {}).items():
         if INTERFACE.fullmatch(key):
             _put(vm, key, value)

@@ -60,7 +60,6 @@ class LoadBalancer(ScalewayResource):
         return {"address": attach(address, network, resource_id, inventory)}
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
-        """Return the state of the attachment, and the address."""
         network = planned["privateNetworks"][0] | {"dhcpConfig": True, "status": "ready", "zone": planned["zone"]}
         addresses = private_ips([network["ipamIds"]], inventory)
         return {"privateNetworks": [network], "privateIps": addresses, "region": planned["zone"].rpartition("-")[0]}
@@ -93,13 +92,11 @@ class Backend(ScalewayResource):
     spellings = MappingProxyType(dict.fromkeys(_DURATIONS, _go_duration))
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject durations without a unit."""
         known = (key for key in _DURATIONS if inputs[key] is not UNKNOWN)
         invalid = [key for key in known if not re.fullmatch(f"({_TERM})+", inputs[key])]
         return [Failure(key, f"{key}: expected a duration such as 5s") for key in invalid]
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store the servers and their port."""
         return {"servers": planned.get("serverIps") or [], "port": planned["forwardPort"]}
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
@@ -116,5 +113,4 @@ class Frontend(ScalewayResource):
     spellings = MappingProxyType({"timeoutClient": _go_duration})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store the port."""
         return {"port": planned["inboundPort"]}

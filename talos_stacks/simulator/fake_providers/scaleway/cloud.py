@@ -43,12 +43,10 @@ class S3:
         self._keys: dict[str, Any] = {}
 
     def open(self, access_key: str, secret_key: str, region: str) -> None:
-        """Set the credentials and the region."""
         self._keys = {"access_key_id": access_key, "secret_access_key": secret_key, "token": None, "expires_at": None}
         self._options = {"endpoint": f"https://s3.{region}.scw.cloud", "region": region}
 
     async def create(self, bucket: str) -> None:
-        """Create a bucket."""
         await self._bucket_request("PUT", bucket)
 
     async def delete(self, bucket: str, *, force: bool) -> None:
@@ -173,7 +171,6 @@ class Cloud(cloud.Cloud):
         self.storage = storage or S3()
 
     def preexisting_in(self, stack: StackFile) -> cloud.Inventory:
-        """Return the resources that the stack's cluster and foundation refer to."""
         return from_cluster(stack.cluster) | from_foundation(stack.foundation)
 
     def check_configuration(self, config: Properties) -> list[Failure]:
@@ -188,7 +185,6 @@ class Cloud(cloud.Cloud):
         return failures
 
     def configure(self, config: Properties) -> None:
-        """Apply the keys and the default location."""
         self._location = {name: config[name] for name in ("projectId", "region", "zone")}
         self._auth_headers = {"x-auth-token": config["secretKey"]}
         self.storage.open(f"{config['accessKey']}@{config['projectId']}", config["secretKey"], config["region"])
@@ -199,7 +195,6 @@ class Cloud(cloud.Cloud):
         return await send_request(SCALEWAY_HOST, HTTPS, ssl.create_default_context(), path, **options)
 
     def default_location(self, schema: ResourceSchema) -> Properties:
-        """Return the project, and the zone or region."""
         return {name: value for name, value in self._location.items() if name in schema.inputs}
 
     def authorize(self, location: Properties) -> None:

@@ -28,7 +28,6 @@ class Bucket(ScalewayResource):
     unreadable = frozenset({"acl", "forceDestroy"})
 
     def new_id(self, planned: Properties) -> str:
-        """Return ``REGION/NAME``."""
         return f"{planned['region']}/{planned['name']}"
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
@@ -93,7 +92,6 @@ class Image(ScalewayResource):
     defaults = MappingProxyType({"architecture": "x86_64"})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Copy the snapshot's label."""
         facts, architecture = inventory[planned["rootVolumeId"]]["facts"], planned["architecture"]
         return {"facts": facts, "architecture": architecture, "tags": planned.get("tags") or []}
 

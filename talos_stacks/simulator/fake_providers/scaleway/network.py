@@ -152,7 +152,6 @@ class PublicGateway(ScalewayResource):
     constants = MappingProxyType({"allowedIpRanges": ["0.0.0.0/0"], "bastionPort": 61000, "status": "running"})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject an address that another gateway uses."""
         for other in dependents(inventory, planned.get("ipId", ""), self.kind):
             if other is not inventory.get(resource_id):
                 raise ProviderError(f"the address is already attached to gateway {other['name']}")
@@ -180,19 +179,16 @@ class GatewayNetwork(ScalewayResource):
     spellings = MappingProxyType({"ipamConfigs": resource.with_bare_ids("ipamIpId")})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject the properties of legacy gateways."""
         legacy = [key for key in ("dhcpId", "enableDhcp", "cleanupDhcp", "staticAddress") if key in inputs]
         return [Failure(key, f"{key}: only legacy gateways support it; use ipamConfigs") for key in legacy]
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Attach the reserved address."""
         config = get(planned, "ipamConfigs", 0, default={})
         if address := config.get("ipamIpId"):
             attach(address, planned["privateNetworkId"], resource_id, inventory)
         return {"routes": bool(config.get("pushDefaultRoute")) and planned["enableMasquerade"]}
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
-        """Return the gateway's addresses in the network."""
         reservations = (other for other in inventory[resource_id]["uses"] if inventory[other]["kind"] == Address.kind)
         return {"macAddress": resource.mac(resource_id).upper(), "privateIps": private_ips(reservations, inventory)}
 
@@ -216,12 +212,10 @@ class Port(Resource):
         self._cloud = cloud
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Fill in the default zone, and the times."""
         times = {name: (state or {}).get(name, UNKNOWN) for name in ("createdAt", "updatedAt")}
         return {**self._cloud.default_location(self.schema), **times, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Open the port."""
         rule = {field: planned[name] for name, field in _API_FIELDS.items()}
         created = await self._call_api("POST", planned["zone"], rule | {"gateway_id": uuid_of(planned["gatewayId"])})
         if created is None:
@@ -229,12 +223,10 @@ class Port(Resource):
         return f"{planned['zone']}/{created['id']}", _state(planned["zone"], created)
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the rule, unless the port was closed."""
         rule = await self._call_api("GET", resource_id)
         return _state(resource_id.partition("/")[0], rule) if rule else None
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
-        """Return an existing rule."""
         if state := await self.read(resource_id, {}):
             return resource_id, state
         raise ProviderError(f"PAT rule {resource_id} could not be found")
@@ -250,7 +242,6 @@ class Port(Resource):
         return _state(planned["zone"], updated)
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Close the port, if it is still open."""
         await self._call_api("DELETE", resource_id)
 
     async def _call_api(self, method: str, target: str, body: Any = None) -> Any:

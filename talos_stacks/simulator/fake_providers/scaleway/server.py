@@ -231,7 +231,6 @@ class InstanceServer(ScalewayResource):
         return observed | {"state": "stopped" if entry.get("stopped") else "started"}
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Delete the Instance and its machine."""
         if self._reported(resource_id).get("protected"):
             raise ProviderError(_PROTECTED)
         await super().delete(resource_id, state)
@@ -285,7 +284,6 @@ class PrivateNic(ScalewayResource):
         return []
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Attach the reserved address."""
         return {"address": attach(planned["ipamIpIds"][0], planned["privateNetworkId"], resource_id, inventory)}
 
     def new_id(self, planned: Properties) -> str:
@@ -293,7 +291,6 @@ class PrivateNic(ScalewayResource):
         return f"{planned['serverId']}/{uuid_of(super().new_id(planned))}"
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
-        """Return the addresses."""
         return {"macAddress": resource.mac(resource_id), "privateIps": private_ips(planned["ipamIpIds"], inventory)}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
@@ -339,7 +336,6 @@ def describe_disks(resource_id: str, inventory: Inventory) -> list[dict[str, Any
 
 
 def _hardware(resource_id: str, inventory: Inventory, address: str, nic: str) -> dict[str, Any]:
-    """Return the hardware description of an Instance."""
     server = inventory[resource_id]
     return {
         "uuid": uuid_of(resource_id),
@@ -367,11 +363,9 @@ class Volume(ScalewayResource):
         return [*super().replacements(state, planned, changed), *(["sizeInGb"] if shrinks else [])]
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store the size and the tags."""
         return {"size": planned["sizeInGb"], "tags": planned.get("tags") or []}
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the volume, and show its size to the Instance."""
         updated = await super().update(resource_id, state, planned, inputs)
         with self._cloud.transaction() as inventory:
             users = dependent_ids(inventory, resource_id, InstanceServer.kind)

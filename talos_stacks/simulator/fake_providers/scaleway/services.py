@@ -120,23 +120,18 @@ class _Named(ScalewayResource):
         return key
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Create the resource."""
         return f"{planned['instanceId']}/{planned['name']}", (await super().create(planned, inputs))[1]
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Read the resource."""
         return await super().read(self._key(resource_id), state)
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
-        """Import the resource."""
         return resource_id, (await super().import_resource(self._key(resource_id)))[1]
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Update the resource."""
         return await super().update(self._key(resource_id), state, planned, inputs)
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Delete the resource."""
         await super().delete(self._key(resource_id), state)
 
     def _key(self, resource_id: str) -> str:
@@ -162,7 +157,6 @@ class User(_Named):
         return [] if "password" in inputs else [Failure("password", "password: required in the lab")]
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a password that is too simple."""
         password = planned["password"]
         if not 8 <= len(password) <= 128 or not all(re.search(pattern, password) for pattern in _CHARACTER_CLASSES):
             raise ProviderError("password does not respect constraint: 8 to 128 characters, one of each kind")
@@ -186,7 +180,6 @@ class Privilege(ScalewayResource):
         return {"effectivePermission": planned["permission"]}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a missing user or database."""
         for kind, name in ((Database.kind, planned["databaseName"]), (User.kind, planned["userName"])):
             if name not in {entry["name"] for entry in dependents(inventory, planned["instanceId"], kind)}:
                 raise ProviderError(f"{kind} {name} could not be found")
@@ -224,11 +217,9 @@ class Version(ScalewayResource):
         return f"{planned['secretId']}/{max(revisions, default=0) + 1}"
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Store the revision number and the hash."""
         return {"revision": int(resource_id.rpartition("/")[2]), "data": _digest(planned["data"])}
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
-        """Return the revision."""
         return {"revision": str(inventory[resource_id]["revision"])}
 
 

@@ -76,14 +76,12 @@ class ConfigurationApply(Resource):
         return planned
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Apply the config."""
         await _apply(planned, inputs, "create")
         if (timeouts := inputs.get("timeouts")) and set(timeouts) != _TIMEOUTS:
             raise ProviderError("recovered raw state does not byte-for-byte match the original raw state")
         return _APPLY_ID, planned
 
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
-        """Apply the new config."""
         await _apply(planned, inputs, "update")
         return planned
 
@@ -190,7 +188,6 @@ class Bootstrap(Resource):
     schema = client.BOOTSTRAP
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Require exactly one client configuration."""
         check_clients(inputs)
         return []
 
@@ -231,7 +228,6 @@ class Kubeconfig(Resource):
         return {**planned, **computed}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Fetch the kubeconfig."""
         cluster, fetched = await _fetch(planned, "create")
         return cluster, {**planned, **fetched}
 

@@ -46,7 +46,6 @@ class MachineSecrets(Resource):
     schema = client.MACHINE_SECRETS
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject an invalid version with the real provider's error."""
         version = inputs.get("talosVersion")
         if version in (None, UNKNOWN):
             return []
@@ -195,5 +194,4 @@ class Talos(Provider):
         self.resources = by_token(MachineSecrets(), ConfigurationApply(), Bootstrap(), Kubeconfig(), self._schematic)
 
     async def configure(self, config: Properties) -> None:
-        """Apply the Image Factory's URL."""
         self._schematic.use_factory(config.get("imageFactoryUrl") or _DEFAULT_FACTORY)

@@ -50,7 +50,6 @@ _BY_TYPE: Mapping[str, ResourceType] = {kind.type: kind for kind in (*RESOURCE_T
 
 
 async def get(call: Call) -> cosi_pb2.GetResponse:
-    """Return one resource, or fail with NOT_FOUND."""
     for resource in _resources(call):
         if resource.metadata.id == call.request.id:
             return cosi_pb2.GetResponse(resource=resource)
@@ -61,7 +60,6 @@ async def get(call: Call) -> cosi_pb2.GetResponse:
 
 
 async def list_resources(call: Call) -> AsyncIterator[cosi_pb2.ListResponse]:
-    """Stream every resource of a type."""
     for resource in _resources(call):
         yield cosi_pb2.ListResponse(resource=resource)
 

@@ -66,7 +66,6 @@ async def member_list(call: Call) -> machine_pb2.EtcdMemberListResponse:
 
 
 async def status(call: Call) -> machine_pb2.EtcdStatusResponse:
-    """Return the status of the local member."""
     raw = await _query(call, "etcd status", lambda etcd: etcd.local().status(), "failed to query etcd status: ")
     numbers = {
         field: int(raw.get(key, 0))
@@ -104,7 +103,6 @@ async def remove_member(call: Call) -> machine_pb2.EtcdRemoveMemberByIDResponse:
 
 
 async def leave_cluster(call: Call) -> machine_pb2.EtcdLeaveClusterResponse:
-    """Leave the cluster, stop etcd and delete its data."""
     await _query(call, "etcd leave", Etcd.leave, "failed to leave cluster: ")
     return machine_pb2.EtcdLeaveClusterResponse(messages=[machine_pb2.EtcdLeaveCluster()])
 
@@ -155,20 +153,17 @@ async def recover(call: Call) -> machine_pb2.EtcdRecoverResponse:
 
 
 async def defragment(call: Call) -> machine_pb2.EtcdDefragmentResponse:
-    """Defragment the local member."""
     await _query(call, "etcd defragment", lambda etcd: etcd.local().defragment(), "failed to defragment etcd: ")
     call.session.record(JournalEvent.ETCD_DEFRAGMENTED)
     return machine_pb2.EtcdDefragmentResponse(messages=[machine_pb2.EtcdDefragment()])
 
 
 async def alarm_list(call: Call) -> machine_pb2.EtcdAlarmListResponse:
-    """List the active alarms of all members."""
     message = machine_pb2.EtcdAlarm(member_alarms=await _alarms(call, disarm=False))
     return machine_pb2.EtcdAlarmListResponse(messages=[message])
 
 
 async def alarm_disarm(call: Call) -> machine_pb2.EtcdAlarmDisarmResponse:
-    """Disarm all alarms and return them."""
     message = machine_pb2.EtcdAlarmDisarm(member_alarms=await _alarms(call, disarm=True))
     return machine_pb2.EtcdAlarmDisarmResponse(messages=[message])
 

@@ -67,7 +67,6 @@ async def _memory(call: Call) -> machine_pb2.MemoryResponse:
 
 
 async def _service_list(call: Call) -> machine_pb2.ServiceListResponse:
-    """List every service with its health."""
     infos = [service.to_message(call.session.started) for service in status.services(call.session)]
     return machine_pb2.ServiceListResponse(messages=[machine_pb2.ServiceList(services=infos)])
 

@@ -63,7 +63,6 @@ async def reboot(call: Call) -> machine_pb2.RebootResponse:
 
 
 async def _shutdown(call: Call) -> machine_pb2.ShutdownResponse:
-    """Shut down. The machine stays off until it is powered on."""
     actor = str(uuid.uuid4())
     call.session.sequences.start(SHUTDOWN, actor, lambda: end_session(call.session, SHUTDOWN, actor))
     return machine_pb2.ShutdownResponse(messages=[machine_pb2.Shutdown(actor_id=actor)])

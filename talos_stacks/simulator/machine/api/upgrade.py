@@ -63,7 +63,6 @@ async def _fetch_if_absent(session: BootSession, namespace: int, image: str) -> 
 
 
 async def _image_pull(call: Call) -> machine_pb2.ImagePullResponse:
-    """Pull an image into a containerd namespace."""
     request = call.request
     await _fetch_if_absent(call.session, request.namespace, request.reference)
     _store(call.session, request.namespace, request.reference)
@@ -87,7 +86,6 @@ async def _pull(call: Call) -> AsyncIterator[image_pb2.ImageServicePullResponse]
 
 
 async def _images(call: Call) -> AsyncIterator[image_pb2.ImageServiceListResponse]:
-    """List the images in a containerd namespace."""
     requested = call.request.containerd.namespace
     for namespace, image in sorted(call.session.machine.images):
         if namespace == requested:

@@ -40,11 +40,9 @@ class KubeletService:
         self.has_run = False
 
     def start(self) -> None:
-        """Start the kubelet with the current configuration."""
         self._task = self._session.start_service(self._run())
 
     def reconcile(self) -> None:
-        """Restart the kubelet if its settings have changed."""
         before = self._inputs
         self._inputs = [resources.versions(self._session, kind) for kind in resources.KUBELET_INPUTS]
         if before != self._inputs:

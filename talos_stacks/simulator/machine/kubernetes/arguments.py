@@ -38,15 +38,12 @@ class ComponentFiles:
         self._folder = folder
 
     def __call__(self, name: str) -> str:
-        """Return the path of a file, for use in an argument."""
         return str(self._folder / name)
 
     def remove(self) -> None:
-        """Delete the folder."""
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def write(self, session: BootContext) -> None:
-        """Replace all files."""
         self.remove()
         self._folder.mkdir(parents=True, mode=0o700)
         settings = session.settings
@@ -87,7 +84,6 @@ class ComponentFiles:
         return self("authentication.json")
 
     def has(self, name: str) -> bool:
-        """Return whether a file exists."""
         return (self._folder / name).exists()
 
     def _write_pair(self, name: str, pair: CertKeyPair) -> None:
@@ -106,12 +102,10 @@ def custom_policy(settings: Settings) -> Document:
 
 
 def log_file(directory: Path) -> Path:
-    """Return the audit log in a machine's directory."""
     return directory / "kube-apiserver.audit"
 
 
 def api_server(session: BootContext, files: ComponentFiles) -> Arguments:
-    """Return the arguments of kube-apiserver."""
     settings, etcd = session.settings, session.machine.directory / "etcd-pki"
     defaults: dict[str, str | tuple[str, ...]] = {
         "advertise-address": next(iter(node_ips(session)), ""),
@@ -161,7 +155,6 @@ def api_server(session: BootContext, files: ComponentFiles) -> Arguments:
 
 
 def controller_manager(session: BootContext, files: ComponentFiles) -> Arguments:
-    """Return the arguments of kube-controller-manager."""
     kubeconfig = files("kube-controller-manager.kubeconfig")
     masks = session.settings.node_cidr_masks
     defaults = {
@@ -188,7 +181,6 @@ def controller_manager(session: BootContext, files: ComponentFiles) -> Arguments
 
 
 def scheduler(session: BootContext, files: ComponentFiles) -> Arguments:
-    """Return the arguments of kube-scheduler."""
     kubeconfig = files("kube-scheduler.kubeconfig")
     defaults = {
         "authentication-kubeconfig": kubeconfig,

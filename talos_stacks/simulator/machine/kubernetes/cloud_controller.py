@@ -98,7 +98,6 @@ class CloudController:
         return ""
 
     async def _initialize(self, node: Mapping[str, Any], provider_id: str) -> None:
-        """Set a Node's provider ID and remove its taint."""
         taints = [taint for taint in node["spec"]["taints"] if taint["key"] != UNINITIALIZED]
         # The resource version keeps this patch from undoing a concurrent change.
         precondition = {"resourceVersion": node["metadata"]["resourceVersion"]}

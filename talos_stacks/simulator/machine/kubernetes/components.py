@@ -89,7 +89,6 @@ class ControlPlaneProcesses(ABC):
         return ip in self._forwarders
 
     def release(self, ip: str) -> None:
-        """Stop forwarding a VIP."""
         if forwarder := self._forwarders.pop(ip, None):
             forwarder.close()
 

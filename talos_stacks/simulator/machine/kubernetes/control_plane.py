@@ -203,7 +203,6 @@ class ControlPlane(ControlPlaneProcesses):
 
     @property
     def containers(self) -> dict[str, Container]:
-        """The newest container of each static pod."""
         for name, container in self._containers.items():
             container.running = self._children[name].alive
             container.ready = self.running if name == API_SERVER else container.ready
@@ -225,13 +224,11 @@ class ControlPlane(ControlPlaneProcesses):
         return await etcd.get(f"{_SECRETS}kube-system/bootstrap-token-{token_id}") is None
 
     def close(self) -> None:
-        """Kill every process and delete the files."""
         super().close()
         self._files.remove()
         self._secrets_version = ""
 
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
-        """Return a component's arguments from the current configuration."""
         version = self._session.static_pods.polled[name].versions[SECRETS_VERSION]
         if version != self._secrets_version:
             self._write_files()

@@ -70,22 +70,18 @@ class TalosHost:
 
     @property
     def name(self) -> str:
-        """The Node's name."""
         return self._session.hostname
 
     @property
     def address(self) -> str:
-        """The Node's address."""
         return self._session.address
 
     @property
     def authority(self) -> bytes:
-        """The accepted Kubernetes CAs from the configuration."""
         return self._session.settings.accepted_kubernetes_cas
 
     @property
     def token(self) -> str:
-        """The bootstrap token from the configuration."""
         return str(self._session.settings.cluster.get("token", ""))
 
     @property
@@ -120,14 +116,12 @@ class TalosHost:
         return LOCALHOST if settings.kube_prism or settings.is_control_plane else None
 
     def node(self) -> dict[str, Any]:
-        """Return the Node with the labels and taints of the configuration."""
         desired = node(self._session)
         if self._session.settings.external_cloud_provider and not self._session.simulation.has_own_cloud_controller:
             desired["spec"]["taints"].append({"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"})
         return desired
 
     def static_pods(self) -> Iterator[dict[str, Any]]:
-        """Yield the control plane's static pods."""
         for container in self._session.containers:
             yield container.pod.manifest | {"status": container.pod_status}
 
@@ -138,9 +132,7 @@ class TalosHost:
             await control_plane.call(f"/api/v1/nodes/{self.name}", "PATCH", labels)
 
     def on_joined(self) -> None:
-        """Record the join in the journal."""
         self._session.record(JournalEvent.KUBELET_JOINED, version=self._session.settings.kubernetes_version)
 
     def record(self, event: JournalEvent) -> None:
-        """Write an event of this machine to the journal."""
         self._session.record(event)

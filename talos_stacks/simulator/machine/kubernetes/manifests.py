@@ -54,7 +54,6 @@ def bootstrap_manifests(session: BootContext) -> dict[str, list[dict[str, Any]]]
 
 
 def group_binding(name: str, role: str, group: str) -> Object:
-    """Return a ClusterRoleBinding for a group of users."""
     return _binding(name, role, {"kind": "Group", "name": group, "apiGroup": _RBAC})
 
 

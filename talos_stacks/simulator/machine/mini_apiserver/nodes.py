@@ -72,7 +72,6 @@ class Nodes:
         self._session = session
 
     async def list_all(self) -> list[dict[str, Any]]:
-        """Return every Node with its current Ready condition."""
         stored = await local_etcd(self._session).range(_PREFIX)
         joined, has_network = _reporting_nodes(self._session), self._has_network()
         return [self._with_condition(json.loads(value), joined, has_network) for value in stored.values()]
@@ -87,7 +86,6 @@ class Nodes:
         return {node["metadata"]["name"]: node["status"]["conditions"][0]["status"] != "Unknown" for node in nodes}
 
     async def one(self, name: str) -> dict[str, Any] | None:
-        """Return one Node, or None."""
         stored = await local_etcd(self._session).get(_PREFIX + name)
         if not stored:
             return None
@@ -126,7 +124,6 @@ class Nodes:
         self._session.simulation.storage.delete_node(name)
 
     def lease(self, name: str) -> dict[str, Any] | None:
-        """Return the Lease of a Node, or None if it has none."""
         if name not in self._renewals:
             return None
         renewed = f"{datetime.fromtimestamp(self._renewals[name], UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
@@ -138,7 +135,6 @@ class Nodes:
         }
 
     def leases(self) -> list[dict[str, Any]]:
-        """Return the Leases of all Nodes."""
         return [lease for name in sorted(self._renewals) if (lease := self.lease(name))]
 
     @property

@@ -25,12 +25,10 @@ _NAMESPACE = "kube-system"
 
 
 def is_table_requested(headers: Mapping[str, str]) -> bool:
-    """Return whether the client requests a Table."""
     return "as=Table" in headers.get("accept", "")
 
 
 def nodes_table(nodes: Iterable[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return Nodes as a Table of meta.k8s.io/v1."""
     columns = [(name, 0) for name in _COLUMNS] + [(name, 1) for name in _WIDE]
     return {
         "kind": "Table",
@@ -146,12 +144,10 @@ class Objects:
 
     @property
     def simulated(self) -> operators.Operators:
-        """The current objects of the simulated storage."""
         simulation = self._session.simulation
         return operators.Operators(simulation.storage, simulation.clock.now())
 
     async def get(self, kind: Kind, namespace: str, name: str) -> Object | None:
-        """Return one object, or None."""
         if (kind.api_version, kind.name) in operators.KINDS:
             return next((obj for obj in await self.list_all(kind, namespace) if obj["metadata"]["name"] == name), None)
         if kind == NAMESPACE:
@@ -226,7 +222,6 @@ def local_etcd(session: BootContext) -> EtcdClient:
 
 
 def merge_patch(old: Any, patch: Any) -> Any:
-    """Return the result of a JSON merge patch."""
     if not isinstance(patch, dict):
         return patch
     old = old if isinstance(old, dict) else {}
@@ -255,20 +250,16 @@ class Tokens:
             await self.put(name, {**token, "data": data})
 
     async def get(self, name: str) -> dict[str, Any] | None:
-        """Return one Secret, or None."""
         return await self._objects.get(SECRET, _NAMESPACE, name)
 
     async def put(self, name: str, secret: Mapping[str, Any]) -> None:
-        """Store a Secret."""
         await self._objects.write(SECRET, _NAMESPACE, name, lambda _: {"metadata": {}, **secret})
 
     async def delete(self, name: str) -> None:
-        """Delete a Secret, if it exists."""
         if secret := await self.get(name):
             await self._objects.delete(SECRET, secret)
 
     async def is_valid(self, token: str) -> bool:
-        """Return whether a token matches a stored Secret."""
         token_id, _, secret = token.partition(".")
         stored = await self.get(f"bootstrap-token-{token_id}")
         return stored is not None and base64.b64decode(stored["data"]["token-secret"]).decode() == secret

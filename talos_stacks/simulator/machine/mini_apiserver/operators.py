@@ -27,12 +27,10 @@ class Operators:
         return [{"apiVersion": api_version, "kind": kind, **obj} for obj in KINDS[api_version, kind][1](self)]
 
     def pods(self) -> Iterator[Object]:
-        """Yield the pods of the installed operators."""
         for operator in self._installed:
             yield from operator.pods()
 
     def budgets(self) -> Iterator[Object]:
-        """Yield the PodDisruptionBudgets of the installed operators."""
         for operator in self._installed:
             pods = list(operator.pods())
             for budget in operator.budgets():

@@ -100,7 +100,6 @@ class KubeApi:
         return server is not None
 
     def release(self, ip: str) -> None:
-        """Stop serving on a VIP."""
         if server := self._vip_servers.pop(ip, None):
             server.close()
 
@@ -110,13 +109,11 @@ class KubeApi:
         self.close()
 
     def close(self) -> None:
-        """Stop immediately and abort every connection."""
         self.running = False
         self._vip_servers.clear()
         self._http.close()
 
     async def list_nodes(self) -> list[dict[str, Any]]:
-        """Return every Node."""
         return await self.nodes.list_all()
 
     async def ready(self) -> bool:

@@ -74,7 +74,6 @@ class ResourceType:
 
 
 def singular(plural: str) -> str:
-    """Return the singular of a type name."""
     if plural.endswith("ies"):
         return plural.removesuffix("ies") + "y"
     return plural.removesuffix("es") if plural.endswith("ses") else plural.removesuffix("s")

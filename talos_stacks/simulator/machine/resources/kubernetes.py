@@ -36,12 +36,10 @@ _Items = Callable[[ResourceContext], Iterator[Item]]
 
 
 def image_of(session: ResourceContext, app: str) -> str:
-    """Return the image of a static pod."""
     return session.settings.image(SECTIONS[app])
 
 
 def is_enabled(settings: Settings, app: str) -> bool:
-    """Return whether a control plane component is enabled in the configuration."""
     return not section(section(settings.machine.get("controlPlane")).get(SECTIONS[app])).get("disabled")
 
 

@@ -15,7 +15,6 @@ _SERVICE_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", 
 
 
 def api_server_certificate(node: NodeView) -> CertKeyPair:
-    """Issue the serving certificate of a control plane node's API server."""
     settings = node.settings
     hosts = (*_SERVICE_NAMES, node.hostname, node.address, settings.endpoint[0], *settings.api_sans, *settings.vips)
     return settings.kubernetes_ca.issue("kube-apiserver", [SERVER_AUTH], hosts=[*filter(None, dict.fromkeys(hosts))])

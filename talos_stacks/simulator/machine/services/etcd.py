@@ -62,7 +62,6 @@ class Etcd:
 
     @property
     def alive(self) -> bool:
-        """Whether the process is running."""
         return self.process.alive
 
     def local(self) -> EtcdClient:
@@ -326,5 +325,4 @@ def _advertised_addresses(session: BootContext) -> list[str]:
 
 
 def _has_address(session: BootContext, address: str) -> bool:
-    """Return whether any link of the machine has an address."""
     return address in (*session.addresses, *links.loopback_addresses(session.settings.documents))

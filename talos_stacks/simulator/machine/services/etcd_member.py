@@ -17,12 +17,10 @@ _URL_EXISTS = "Peer URLs already exists"
 
 
 def peer_url(address: str) -> str:
-    """Return the peer URL of the member at an address."""
     return f"https://{format_host_port(address, PEER_PORT)}"
 
 
 def client_url(address: str) -> str:
-    """Return the client URL of the member at an address."""
     return f"https://{format_host_port(address, CLIENT_PORT)}"
 
 
@@ -36,16 +34,13 @@ class EtcdProcess:
 
     @property
     def has_data(self) -> bool:
-        """Whether the data directory holds a member."""
         return self.data.is_dir() and any(self.data.iterdir())
 
     @property
     def alive(self) -> bool:
-        """Whether the process is running."""
         return self._child.alive
 
     def wipe(self) -> None:
-        """Delete the data directory."""
         shutil.rmtree(self.data, ignore_errors=True)
 
     def write_certificates(self, authority: CertificateAuthority, name: str, address: str) -> CertKeyPair:
@@ -115,11 +110,9 @@ class EtcdProcess:
         await self._child.start(options.items())
 
     async def stall(self, fraction: Callable[[], float]) -> None:
-        """Pause the process for a fraction of every second, until canceled."""
         await self._child.stall(fraction)
 
     async def wait(self) -> int:
-        """Wait for the process to exit, and return its exit code."""
         return await self._child.wait()
 
     async def stop(self) -> None:
@@ -128,7 +121,6 @@ class EtcdProcess:
         shutil.rmtree(self.pki, ignore_errors=True)
 
     async def kill(self) -> None:
-        """Kill the process, as in a power loss, and delete the keys."""
         await self._child.kill()
         shutil.rmtree(self.pki, ignore_errors=True)
 
@@ -171,18 +163,15 @@ class MembershipRecorder:
         self._up = self._healthy = False
 
     def set_member_id(self, member: int) -> None:
-        """Store the member's ID."""
         self._host.member = member
         self._members[member] = self._host.name
 
     def record_up(self) -> None:
-        """Record that the member is running."""
         if not self._up:
             self._up = True
             self._host.record(JournalEvent.ETCD_UP, cluster=self.cluster)
 
     def record_down(self, reason: str) -> None:
-        """Record that the member has stopped."""
         if self._up:
             self._host.record(JournalEvent.ETCD_DOWN, cluster=self.cluster, why=reason)
         self._up = self._healthy = False

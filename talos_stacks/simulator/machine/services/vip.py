@@ -62,7 +62,6 @@ class VipElection:
             self._session.spawn(self._revoke_lease())
 
     def drop(self) -> None:
-        """Stop serving the VIP on this node."""
         if self.held:
             self.held = False
             self._kubeapi.release(self.ip)

@@ -70,7 +70,6 @@ def find_release(minor: Contract, names: Sequence[str]) -> Path | None:
 
 
 def build_folder(minor: Contract) -> Path:
-    """Return the build folder of a minor version."""
     return cache_folder() / f"{_NAME}{pinned_version(minor)[1:]}"
 
 
