@@ -24,9 +24,7 @@ class GuardedNetwork(ResourceInputs):
 
 
 failures = partial(check_inputs, kinds=GuardedNetwork.property_types(), resource="Guard")
-"""Yields the property and the reason for each invalid input."""
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return which of the network and the gateway have changed."""
     return [name for name in GuardedNetwork.property_types() if state.get(name) != inputs.get(name)]

@@ -37,7 +37,6 @@ def is_held(lock: BaseFileLock) -> bool:
 
 
 def release_and_remove(lock: BaseFileLock) -> None:
-    """Release a lock and remove its file, if the lock is held."""
     if lock.is_locked:  # Since 3.21, filelock retries if it has locked a removed file.
         with suppress(OSError):  # The file may belong to another user.
             Path(lock.lock_file).unlink()

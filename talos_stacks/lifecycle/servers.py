@@ -134,7 +134,6 @@ class ServerControl:
                 await in_thread(self._redfish.boot_once, from_cd=False)
 
     async def eject(self) -> None:
-        """Eject the node's ISO, if it is inserted."""
         async with self._errors():
             if images := await self._own_images():
                 for image in images:

@@ -73,7 +73,6 @@ class AppliedConfig:
 
     @classmethod
     def of(cls, resource: StateResource) -> "AppliedConfig":
-        """Read a ConfigurationApply resource."""
         address = _string(resource.input("node"))
         text = sent_config(resource.inputs, resource.outputs)
         timeout = _string((resource.input("timeouts") or {}).get("update"))
@@ -81,12 +80,10 @@ class AppliedConfig:
 
     @property
     def name(self) -> str:
-        """The node's name in the stack file."""
         return urn_name(self.urn)
 
     @property
     def machine_type(self) -> str:
-        """The machine type in the config."""
         try:
             return str(self.configuration.find("machine", "type") or "")
         except ConfigError:  # The state has no readable config of the node.
@@ -94,7 +91,6 @@ class AppliedConfig:
 
     @property
     def is_controlplane(self) -> bool:
-        """Whether the node was configured as a control plane."""
         return self.machine_type == "controlplane"
 
     @cached_property
@@ -104,7 +100,6 @@ class AppliedConfig:
 
     @property
     def cluster_name(self) -> str:
-        """The cluster name in the config."""
         return self.configuration.cluster_name
 
     @property
@@ -149,7 +144,6 @@ class Ahead:
 
     @property
     def nodes(self) -> Set[str]:
-        """The nodes that are ahead in any way."""
         return {*self.configs, *self.releases, *self.addresses}
 
 
@@ -176,7 +170,6 @@ class DeployedState:
     machines: Set[str] = frozenset()
     """The nodes that have a VM."""
     protected_machines: Set[str] = frozenset()
-    """Those of ``machines`` whose VM is protected."""
     is_bootstrapped: bool = False
     """Whether etcd was bootstrapped. ``BringUp`` records this too, because the bootstrap node may be retired."""
     is_new: bool = False
@@ -184,7 +177,6 @@ class DeployedState:
     is_migrated: bool = False
     """Whether the cluster was created by kubeadm, so that this program never bootstrapped it."""
     bootstrap_address: str = ""
-    """The address of the node on which etcd was bootstrapped."""
     contract: str = ""
     """The Talos version contract of the configs. Empty if the state predates this output."""
     recover_from: str = ""
@@ -207,7 +199,6 @@ class DeployedState:
     is_from_pki: bool = False
     """Whether this is a new cluster with the CAs of a kubeadm PKI. No other stack's machine has its Talos CA."""
     releases: Mapping[str, InstalledTalos] = field(default_factory=dict)
-    """The installed Talos of each node that has a Release."""
     kubernetes: Mapping[str, dict[str, str]] = field(default_factory=dict)
     """The image of each Kubernetes component on each node."""
     removed_kubeadm_nodes: Set[str] = frozenset()
@@ -379,7 +370,6 @@ class DeployedState:
 
     @property
     def client_certificate(self) -> bytes:
-        """The Talos client certificate that is stored in the state."""
         return self._secrets.client_certificate
 
     @property
@@ -394,7 +384,6 @@ class DeployedState:
 
     @cached_property
     def configurations(self) -> Mapping[str, str]:
-        """The text of each node's last applied machine config."""
         return {name: node.text for name, node in self.nodes.items()}
 
     @property
@@ -465,7 +454,6 @@ class DeployedState:
 
     @cached_property
     def addresses(self) -> Mapping[str, str]:
-        """The address of each node that has a config."""
         return {name: self.member_addresses.get(name) or node.address for name, node in self.nodes.items()}
 
     def has_cluster(self, topology: Topology) -> bool:

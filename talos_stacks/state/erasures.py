@@ -44,7 +44,6 @@ def is_foundation_data(resource: StateResource) -> bool:
 
 
 def describe_foundation_data(resource: StateResource) -> str:
-    """Name a part of a foundation and its content."""
     return FOUNDATION_DATA[resource.type].format(resource.output("name") or resource.name)
 
 

@@ -30,7 +30,6 @@ class StateIndex:
 
     @classmethod
     def of_deployment(cls, deployment: Mapping[str, Any]) -> "StateIndex":
-        """Decode the ``deployment`` of an exported state."""
         return cls(deployment.get("resources") or ())
 
     def __iter__(self) -> Iterator[StateResource]:

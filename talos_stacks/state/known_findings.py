@@ -110,7 +110,6 @@ def _is_secret_line(line: str) -> bool:
 
 
 def _secret_data(text: str) -> Iterator[str]:
-    """Yield the values of the Secrets in a manifest."""
     for item in (item for document in _documents(text) for item in listed_objects(document.root)):
         if (kind := item.get("kind")) and kind.text == "Secret":
             yield from (value.text for key in ("data", "stringData") if (data := item.get(key)) for value in data.keys)
@@ -194,7 +193,6 @@ class KnownFindings:
 
     @cached_property
     def values(self) -> DeployedValues:
-        """The values that are deployed."""
         return DeployedValues(self.plan, self.state, self.resources)
 
     @property

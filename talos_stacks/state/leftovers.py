@@ -40,12 +40,10 @@ class Leftovers:
 
     @property
     def nodes(self) -> list[str]:
-        """The names of the nodes that have leftovers."""
         return sorted({self._resources[position].name for position in self._duplicates | self._outdated})
 
     @property
     def is_state_invalid(self) -> bool:
-        """Whether they keep Pulumi from loading the state."""
         return any(not self._resources[position].is_superseded for position in self._duplicates)
 
     def repaired(self) -> dict[str, Any]:

@@ -58,7 +58,6 @@ class ReportedVm:
 
     @property
     def deleted_disks(self) -> list[Disk]:
-        """The disks that are deleted with the VM."""
         return [disk for disk in (*self.disks, *self.other_disks) if disk.belongs_to_vm]
 
 
@@ -84,7 +83,6 @@ class MachineChange:
 
     @property
     def deleted_disks(self) -> list[Disk]:
-        """The disks that the update deletes."""
         if self.old and (self.is_replaced or self.new is None):
             return self.old.deleted_disks
         return []

@@ -30,7 +30,6 @@ _SCALEWAY_FORBIDDEN = """
 
 
 def proxmox_environment(inputs: Mapping[str, Any]) -> Expected:
-    """Return the variables of the Proxmox VE provider."""
     unset = ("API_TOKEN", "USERNAME", "PASSWORD", "AUTH_TICKET", "CSRF_PREVENTION_TOKEN", "OTP")
     return {
         "PROXMOX_VE_ENDPOINT": inputs.get("endpoint"),
@@ -40,7 +39,6 @@ def proxmox_environment(inputs: Mapping[str, Any]) -> Expected:
 
 
 def openstack_environment(inputs: Mapping[str, Any]) -> Expected:
-    """Return the variables of the OpenStack provider."""
     return {
         "OS_AUTH_URL": inputs.get("authUrl"),
         "OS_REGION_NAME": inputs.get("region"),
@@ -57,7 +55,6 @@ def openstack_environment(inputs: Mapping[str, Any]) -> Expected:
 
 
 def scaleway_environment(inputs: Mapping[str, Any]) -> Expected:
-    """Return the variables of the Scaleway provider."""
     region = inputs.get("region", "")
     storage = ("SCW_S3_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3")
     return {
@@ -71,7 +68,6 @@ def scaleway_environment(inputs: Mapping[str, Any]) -> Expected:
 
 
 def scaleway_storage_url(region: str) -> str:
-    """Return the URL of a region's object storage."""
     return f"https://s3.{region}.scw.cloud"
 
 
@@ -79,12 +75,10 @@ _ENVIRONMENTS = {"proxmoxve": proxmox_environment, "openstack": openstack_enviro
 
 
 def has_provider_variable(environment: Mapping[str, str]) -> bool:
-    """Return whether any variable of any platform's provider is set."""
     return any(environment.get(name) for expected in _ENVIRONMENTS.values() for name in expected({}))
 
 
 def conflicting_variables(expected: Expected, environment: Mapping[str, str]) -> list[str]:
-    """Return the names of the variables that are set to another value than the expected one."""
     return [name for name, value in expected.items() if environment.get(name, "") not in ("", value)]
 
 

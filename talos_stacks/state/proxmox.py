@@ -35,7 +35,6 @@ def identity_output(uuid: str, created: str = "") -> dict[str, str]:
 
 
 def with_accepted_uuid(deployment: Mapping[str, Any], vm: StateResource, uuid: str) -> dict[str, Any]:
-    """Return an exported state in which a VM has this UUID."""
     resources = []
     for entry in deployment["resources"]:
         if entry["urn"] == vm.parent:
@@ -84,7 +83,6 @@ _TAG = re.compile(
 
 
 def has_disk_tags(vm: Mapping[str, Any]) -> bool:
-    """Return whether a VM's inputs or outputs record its disks in tags."""
     return any(_TAG.fullmatch(tag) for tag in vm.get("tags") or ())
 
 

@@ -167,7 +167,6 @@ class ReportFile:
 
     @property
     def environment(self) -> dict[str, str]:
-        """The variable that asks the program for the report."""
         return {INPUTS_REPORT: str(self.path)}
 
     def read(self, *, has_failed: bool = False) -> ProgramReport:

@@ -30,7 +30,6 @@ KINDS = {**{name: f"{name.title()} CA" for name in CA_KINDS}, TOKEN: "bootstrap 
 
 
 def is_secret(value: Any) -> bool:
-    """Return whether a value is a secret envelope."""
     return isinstance(value, dict) and SIGNATURE_KEY in value
 
 
@@ -114,16 +113,13 @@ class StateResource:
     created: str = ""
     """When Pulumi created or last replaced it, in RFC 3339 format. Empty if the state does not say."""
     is_imported: bool = False
-    """Whether the program imported it."""
     deleted_with: str = ""
     ignored_inputs: tuple[str, ...] = ()
     """The paths in its option ``ignore_changes``."""
     was_modified: bool = False
-    """Whether Pulumi has changed it since its creation."""
 
     @classmethod
     def of(cls, entry: Resource) -> "StateResource":
-        """Decode an entry of the state."""
         sources, ignored = entry.get("propertyDependencies") or {}, entry.get("ignoreChanges") or ()
         return cls(
             urn=entry.get("urn", ""),
@@ -173,7 +169,6 @@ class StateResource:
 
     @property
     def is_machine(self) -> bool:
-        """Whether this is the VM of a node."""
         child = _NODE_CHILD.search(self.urn)
         return child is not None and child[1] in tokens.MACHINES
 
@@ -206,7 +201,6 @@ class StateResource:
         return reveal(self.outputs.get(name))
 
     def is_older_than(self, other: "StateResource") -> bool:
-        """Return whether the state says that Pulumi created this resource before another."""
         if not self.created or not other.created:
             return False
         return datetime.fromisoformat(self.created) < datetime.fromisoformat(other.created)

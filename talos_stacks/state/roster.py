@@ -17,7 +17,6 @@ _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)h
 
 
 def recorded_roster(state: DeployedState) -> Roster:
-    """Return the identity in each applied config."""
     identities = {name: (decode.machine_identity(applied.text),) for name, applied in state.nodes.items()}
     return Roster(identities, state.unclaimed)
 

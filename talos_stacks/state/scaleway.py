@@ -52,7 +52,6 @@ def current_volumes(state: StateIndex) -> dict[str, StateResource]:
 
 
 def successor_name(volume: StateResource) -> str:
-    """Return the Pulumi name of a volume's next generation."""
     return f"{platform_name(volume)}{_SEPARATOR}{_generation(volume) + 1}"
 
 
@@ -78,6 +77,5 @@ OPEN_PORT = "openKubernetesPort"
 
 
 def open_kubernetes_port(state: StateIndex) -> int | None:
-    """Return the public port that the last update has left open, if any."""
     port = state.outputs(tokens.SCALEWAY_PLATFORM).get(OPEN_PORT)
     return int(port) if port else None

@@ -61,7 +61,6 @@ class ChangeRecord:
         return _digest(value) in self.earlier.get(subject, ())
 
     def with_earlier(self, subject: str, value: object) -> "ChangeRecord":
-        """Return a record in which a subject may return to a value."""
         digests = sorted({*self.earlier.get(subject, ()), _digest(value)})
         return replace(self, earlier={**self.earlier, subject: digests})
 
@@ -97,7 +96,6 @@ class Targets:
         return not (self.configs or self.is_leaving)
 
     def adding(self, config: str, address: str = "") -> "Targets":
-        """Return these targets and one more."""
         configs = [*(earlier for earlier in self.configs if earlier != config), config]
         addresses = list(self.addresses)
         if address and address not in addresses:
@@ -142,7 +140,6 @@ class BegunUpdate:
         return update if is_unfinished else update.only(unchecked)
 
     def only(self, names: Collection[str]) -> "BegunUpdate":
-        """Return the part that is about these nodes."""
         return replace(self, targets={name: targets for name, targets in self.targets.items() if name in names})
 
     @property

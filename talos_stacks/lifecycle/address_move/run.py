@@ -209,13 +209,11 @@ class NodeMove:
         """The node's state before `take_down`."""
 
     def has_arrived(self, location: Location) -> bool:
-        """Return whether the node has booted its new config."""
         if location.machine != self._move.new or trial_end(location.configs["v1alpha1"]):
             return False
         return is_same_except_for_rules(location.active, parse_configuration(self._config, location.version))
 
     def has_stored_config(self, location: Location) -> bool:
-        """Return whether the node's next boot has its new config."""
         return is_same_except_for_rules(location.stored, parse_configuration(self._config, location.version))
 
     async def take_down(self, location: Location, is_running: PowerProbe | None = None) -> None:

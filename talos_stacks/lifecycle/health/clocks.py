@@ -24,7 +24,6 @@ async def is_waiting_for_clock(client: Client, etcd: Service | None) -> bool:
 
 
 def describe_times(machine: datetime | None) -> str:
-    """Describe the local time, and the node's time if it is known."""
     local = f"local time is {_format(datetime.now(UTC))}"
     return f"node time is {_format(machine)}, {local}" if machine else local
 

@@ -78,7 +78,6 @@ class Condition:
 
 
 async def first_unmet(client_pool: ClientPool, machine: Addressable, conditions: Sequence[Condition]) -> Unmet | None:
-    """Check each condition once, and return the first that is unmet."""
     # One call at a time, because a lost connection fails every call that is in flight on it.
     for condition in conditions:
         if unmet := await condition.unmet(client_pool, machine):
@@ -124,7 +123,6 @@ KEXEC_HINT = "if the machine hangs after kexec, power-cycle it and set `rollout.
 
 
 def rebooted(boot_id: str) -> Condition:
-    """Return the condition that the node's boot ID differs from ``boot_id``."""
 
     async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
         hint = f"check the node's console: it may still be shutting down, or fail to boot; {KEXEC_HINT}"
@@ -345,7 +343,6 @@ RUNS_KUBERNETES = (KUBELET, USER_PODS, STATIC_PODS, KUBERNETES)
 the old API server is known to be gone."""
 
 WORKER = (API_RESPONDS, TIME, BOOTED, KUBELET, USER_PODS)
-"""The conditions of a healthy worker."""
 
 
 def control_plane(peers: Sequence[Addressable] = ()) -> tuple[Condition, ...]:
@@ -354,7 +351,6 @@ def control_plane(peers: Sequence[Addressable] = ()) -> tuple[Condition, ...]:
 
 
 def healthy_node(*, is_control_plane: bool) -> tuple[Condition, ...]:
-    """Return the conditions of a healthy node of either role."""
     return control_plane() if is_control_plane else WORKER
 
 

@@ -375,7 +375,6 @@ class EtcdDataObservation:
 
     @property
     def has_data(self) -> bool:
-        """Whether the node is known to have an etcd database."""
         return self.state in (EtcdDataState.HAS_LEADER, EtcdDataState.HAS_DATA)
 
     def __str__(self) -> str:
@@ -425,7 +424,6 @@ def _nearest(member: ClusterMember, machine: Addressable) -> str:
 
 
 async def observe_node(client_pool: ClientPool, machine: Addressable) -> EtcdDataObservation:
-    """Query one node."""
     try:
         return await _query(client_pool, machine)
     except TalosError as error:

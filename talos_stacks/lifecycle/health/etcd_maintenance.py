@@ -24,7 +24,6 @@ class EtcdReport:
     alarms: tuple[EtcdAlarm, ...] | None
 
     def alarms_of(self, member: int) -> list[str]:
-        """Return the alarms of one member."""
         return [alarm.kind for alarm in self.alarms or () if alarm.member_id == member]
 
     @property
@@ -39,7 +38,6 @@ class EtcdReport:
         return next((member.name for member in self.etcd.members if member.info.id == alarm.member_id), "")
 
     def describe(self, alarm: EtcdAlarm) -> str:
-        """Describe an alarm and its repair."""
         owner = self.owner_of(alarm)
         problem = f"{owner or 'a former member'} has a {alarm.kind} alarm"
         if alarm.kind == NOSPACE:
@@ -83,7 +81,6 @@ async def collect_report(client_pool: ClientPool, control_planes: Sequence[Addre
 
 
 def serving_members(cluster: EtcdCluster) -> list[NodeView]:
-    """Return the Talos nodes whose member is a voter and has a leader."""
     return [view for view in cluster.views if view.has_talos and view.status and not etcd.member_problem(view.status)]
 
 

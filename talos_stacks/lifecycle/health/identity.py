@@ -73,7 +73,6 @@ async def _check_all(client_pool: ClientPool, machines: Sequence[Addressable]) -
 
 
 async def _list_members(client_pool: ClientPool, control_planes: Sequence[Addressable]) -> list[EtcdMember]:
-    """Return the members that any control plane knows."""
 
     async def query(machine: Addressable) -> tuple[EtcdMember, ...]:
         try:

@@ -29,7 +29,6 @@ def may_reconfigure(name: str) -> bool:
 
 
 def reconfigure_hint(*names: str, stack: str = "") -> str:
-    """Return how to configure nodes again that are back in maintenance mode."""
     command = f"{RECONFIGURE}={','.join(names)} talos-stacks up --refresh" + (f" --stack {stack}" if stack else "")
     return f"if the console shows maintenance mode too, run `{command}`"
 
@@ -47,7 +46,6 @@ _PULL_ERROR = re.compile(r"error\(s\) occurred:\s*(?:failed to pull image|timeou
 
 
 def back_in_maintenance(name: str) -> Unmet:
-    """Describe a node that was configured, but is in maintenance mode."""
     return Unmet(
         "the node is in maintenance mode again: its installation failed, or it was reset",
         f"the cause is only on its console; fix it ({GUIDE}); {reconfigure_hint(name)}",

@@ -82,7 +82,6 @@ def registration_hint(machine: Addressable) -> str:
 
 
 async def with_last_error(client: Client, kubelet: Service, unmet: Unmet) -> Unmet:
-    """Add the last error of a kubelet that has exited to the report that it is unhealthy."""
     if not kubelet.has_crashed or not (error := await last_error(client, kubelet.id)):
         return unmet
     final = False

@@ -38,7 +38,6 @@ _QUOTABLE = re.compile("|".join((*_PERMANENT, *_OTHERS)))
 
 
 def quotable_part(error: str) -> str:
-    """Return the phrases of an error that are known to hold no value."""
     lines = (": ".join(dict.fromkeys(_QUOTABLE.findall(line))) for line in error.splitlines())
     return "; ".join(filter(None, lines))
 

@@ -92,12 +92,10 @@ class EtcdCluster:
 
     @property
     def voters(self) -> list[MemberState]:
-        """The voting members."""
         return [state for state in self.members if not state.info.is_learner]
 
     @property
     def control_planes(self) -> list[NodeView]:
-        """The views of the control planes in the stack file."""
         return [view for view in self.views if view.in_file]
 
     @property
@@ -161,7 +159,6 @@ class EtcdCluster:
                 yield f"{view.name} answers, but runs no etcd member: {view.problem}; {view.hint}"
 
     def member_list_problems(self) -> Iterator[Reason]:
-        """Yield the reasons why there is no reliable member list."""
         lists = {view.name: _content(view.members) for view in self.views if view.members is not None}
         if self.has_quorum is False:
             yield self._quorum_loss()

@@ -64,7 +64,6 @@ T = TypeVar("T")
 Report = Callable[[str], None]
 """Receives progress events as lines, which the functions of ``talos_stacks.core.progress`` format."""
 Checks = Iterable[tuple[Addressable, Sequence[Condition]]]
-"""Pairs of a node and the conditions to wait for on it."""
 
 HEARTBEAT_INTERVAL = 30.0
 """Seconds between progress lines during a long wait."""
@@ -189,7 +188,6 @@ async def all_of(awaitables: Iterable[Awaitable[T]]) -> list[T]:
 
 
 def combine_errors(failures: Iterable[NotReady]) -> NotReady:
-    """Combine several NotReady errors into one."""
     first, *others = failures
     return NotReady(first.node, first.waiting_for, first.seen, first.hint, waited=first.waited, also=tuple(others))
 

@@ -64,7 +64,6 @@ class FailedPull(Unmet):
 
     @classmethod
     def of(cls, address: object, user: str, image: str, error: str) -> "FailedPull":
-        """Describe a pull from the error that Talos or the kubelet has reported."""
         repair = _repair(image, error)
         return cls(
             redact(f"cannot pull {image}: {_cause(image, error)}"),

@@ -89,7 +89,6 @@ def is_outage_accepted(control_planes: Iterable[Addressable], *, accept_loss: bo
 
 
 def majority(voters: int) -> int:
-    """Return the quorum for this number of voters."""
     return voters // 2 + 1
 
 

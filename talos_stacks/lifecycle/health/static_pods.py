@@ -45,7 +45,6 @@ class DesiredPod:
 
     @classmethod
     def of(cls, resource: Resource) -> "DesiredPod":
-        """Read a StaticPod resource."""
         pod = MessageToDict(StaticPodSpec.FromString(resource.spec).pod)
         container = pod["spec"]["containers"][0]
         command = (*container.get("command", ()), *container.get("args", ()))
@@ -53,7 +52,6 @@ class DesiredPod:
 
 
 def versions_of(pod: Mapping[str, Any]) -> dict[str, str]:
-    """Return the version annotations of a static pod or of its mirror pod."""
     annotations = pod["metadata"].get("annotations") or {}
     return {
         key: annotations[key] for key in (CONFIG_VERSION, CONFIG_FILE_VERSION, SECRETS_VERSION) if key in annotations

@@ -29,9 +29,7 @@ class ImageFile(ResourceInputs):
 
 
 failures = partial(check_inputs, kinds=ImageFile.property_types(), resource="ImageFile")
-"""Yields the property and the reason for each invalid input."""
 
 
 def changed_location(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return the changed properties that give the file a new location."""
     return [name for name in LOCATION_KEYS if state.get(name) != inputs.get(name)]

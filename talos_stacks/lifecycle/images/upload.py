@@ -71,7 +71,6 @@ def import_problem(head: bytes, largest: int) -> str:
 
 
 def _describe_other_format(head: bytes) -> str:
-    """Describe a file that is not qcow2."""
     if head[_SECTOR - 2 : _SECTOR] == _RAW:
         return "is a raw disk, but only qcow2 can be imported"
     formats = (message for magic, message in _OTHER_FORMATS.items() if head.lstrip().startswith(magic))

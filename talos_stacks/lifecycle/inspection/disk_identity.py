@@ -24,14 +24,12 @@ class DiskIdentity:
 
     @staticmethod
     def of(disk: Disk, disks: Iterable[Disk]) -> "DiskIdentity":
-        """Return the identity of one of ``disks``."""
         identity = DiskIdentity(disk.serial, disk.wwid, "")
         if (disk.serial or disk.wwid) and sum(map(identity.matches, disks)) == 1:
             return identity
         return DiskIdentity(disk.serial, disk.wwid, disk.bus_path)
 
     def matches(self, disk: Disk) -> bool:
-        """Return whether a disk has this identity."""
         if (self.serial, self.wwid) != (disk.serial, disk.wwid):
             return False
         return not self.bus_path or _without_host_number(self.bus_path) == _without_host_number(disk.bus_path)
@@ -62,7 +60,6 @@ class DataDisks:
         return [disk for disk in self.disks if name and name in (disk.device_name, *_identifiers(disk))]
 
     def matching(self, identity: DiskIdentity) -> list[Disk]:
-        """Return the disks with an identity."""
         return [disk for disk in self.disks if identity.matches(disk)]
 
     def stable_name(self, disk: Disk) -> str:

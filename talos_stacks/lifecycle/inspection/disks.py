@@ -55,7 +55,6 @@ def erased_disks(config: Configuration, hardware: Hardware, *, reinstalls: bool)
 def disk_faults(
     config: Configuration, hardware: Hardware, *, is_new: bool, reinstalls: bool = False
 ) -> Iterator[Fault]:
-    """Yield the faults of the install disk and of the volumes that do not exist yet."""
     if not hardware.disks:
         return
     creates_disks = any(document.kind.startswith(("RAID", "LVM")) for document in config.documents)
@@ -197,7 +196,6 @@ class VolumeRoom:
 
     @property
     def can_grow(self) -> bool:
-        """Whether a reboot would make the volume larger."""
         return self.grown_size - self.size > _NOTICEABLE
 
     def __str__(self) -> str:

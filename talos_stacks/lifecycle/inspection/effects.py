@@ -267,7 +267,6 @@ class Inspection:
 
     @property
     def all_faults(self) -> list[Fault]:
-        """The faults of all effects."""
         return [fault for faults in self.faults.values() for fault in faults]
 
     def new_since(self, before: "Inspection") -> list[Fault]:

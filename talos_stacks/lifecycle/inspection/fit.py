@@ -112,7 +112,6 @@ class Fit:
 
     @property
     def errors(self) -> list[Fault]:
-        """The faults that block an update."""
         return [fault for fault in self.faults if fault.blocks]
 
     def describe_hardware(self) -> Iterator[str]:

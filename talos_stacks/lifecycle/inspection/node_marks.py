@@ -41,7 +41,6 @@ class Mark(NamedTuple):
 
 
 def marks_in(config: str) -> set[Mark]:
-    """Return the labels and taints that a config gives its Node."""
     registered = as_list(_find(config, "kubelet", "extraConfig", "registerWithTaints"))
     marks = {Mark(*(str(get(item, name) or "") for name in Mark._fields)) for item in registered}
     return {mark for mark in marks if mark.effect} | _managed_marks(config)

@@ -34,7 +34,6 @@ class Fingerprint:
 
     @classmethod
     def of(cls, uuid: str | None, serial: str | None, macs: Iterable[str]) -> Self:
-        """Return the fingerprint of a machine that reports these values."""
         return cls(
             uuid.lower() if uuid and identifiers(uuid, []) else "",
             serial if serial and identifiers(None, [serial]) else "",

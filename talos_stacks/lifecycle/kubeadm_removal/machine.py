@@ -26,7 +26,6 @@ _SETTINGS = ("name", "admin_state_up", "weight", "backup", "subnet_id", "monitor
 
 
 def has_unfinished_removal(node: Node) -> bool:
-    """Return whether an update has begun to remove this kubeadm Node."""
     return node.is_foreign and (REMOVAL in node.annotations or CORDON in node.annotations)
 
 
@@ -72,7 +71,6 @@ class ServerNetwork:
         self._wait_options = wait_options
 
     async def pool_members(self) -> Sequence[PoolMember]:
-        """Return the machine's members in the stack's load balancer pool, if there is one."""
         if not self._has_pool:
             return []
         return await self._poll(self._ports.list_members, "the members of the load balancer's pool")
@@ -82,7 +80,6 @@ class ServerNetwork:
         await self._poll(partial(self._ports.add_members, members), "the machine to be added to the load balancer")
 
     async def leave_pool(self) -> None:
-        """Remove the machine from the stack's load balancer pool, if there is one."""
         if self._has_pool:
             await self._poll(self._ports.remove_members, "the machine to be removed from the load balancer")
 

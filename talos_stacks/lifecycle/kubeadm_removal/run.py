@@ -134,7 +134,6 @@ async def remove_kubeadm_machine(
 
 
 async def is_back(removal: KubeadmRemoval, credentials: Credentials) -> bool | Unknown:
-    """Return whether a removed machine has registered its Node again."""
     wait_options = WaitOptions(timeout=15)
     try:
         async with wait_options.client_pool(credentials) as client_pool:
@@ -166,7 +165,6 @@ class _Removal:
         }
 
     async def run(self) -> None:
-        """Take steps until there is nothing left to do."""
         if self._removal.address_is_kept and await poll_until(self._machine, self._is_replaced, self._wait_options):
             return
         await self._power.wait_for_cloud()

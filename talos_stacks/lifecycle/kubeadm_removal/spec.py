@@ -34,4 +34,3 @@ class KubeadmRemoval(NodeTask):
 
 
 failures = partial(check_inputs, kinds=KubeadmRemoval.property_types(), resource="Departure")
-"""Yields the property and the reason for each invalid input."""

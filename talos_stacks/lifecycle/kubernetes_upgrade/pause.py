@@ -15,7 +15,6 @@ _SUFFIX = "-pause"
 
 @contextmanager
 def request_pause(credentials: Credentials) -> Iterator[None]:
-    """Ask for a pause during the block."""
     lock = cluster_lock(credentials, _SUFFIX)
     try:
         lock.acquire(timeout=10, blocking=True)  # The provider holds it for a moment when it checks.
@@ -25,5 +24,4 @@ def request_pause(credentials: Credentials) -> Iterator[None]:
 
 
 def is_pause_requested(credentials: Credentials) -> bool:
-    """Return whether the program asks for a pause."""
     return is_held(cluster_lock(credentials, _SUFFIX))

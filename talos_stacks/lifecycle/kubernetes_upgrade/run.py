@@ -152,7 +152,6 @@ def _changes_minor_version(target: Contract, configurations: Mapping[str, str]) 
 
 
 def _check_config(member: NodeImages, text: str) -> Iterator[str]:
-    """Yield the problems that a node's machine config has with the target images."""
     machine, current = label(member.machine), images(text)
     for name, image in member.images.items():
         if problem := kubernetes_upgrade_path_error(tag(current.get(name, "")), tag(image)):
@@ -242,7 +241,6 @@ class NodeConfig:
 
     @cached_property
     def outdated_components(self) -> list[Component]:
-        """The components whose configured image is not the target image."""
         current, target = images(self.text), self.member.images
         return [component for component in COMPONENTS if target.get(component.name) != current.get(component.name)]
 

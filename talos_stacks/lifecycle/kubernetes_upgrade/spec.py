@@ -60,7 +60,6 @@ class KubernetesTarget(ResourceInputs):
 
     @property
     def control_planes(self) -> tuple[NodeImages, ...]:
-        """The control plane nodes, which are upgraded first."""
         return tuple(member for member in self.members if member.is_control_plane)
 
     @property

@@ -103,12 +103,10 @@ _IMMUTABLE = ("immutable", "cannot change", "may not change", "updates to")
 
 
 def is_immutable_error(error: KubernetesError) -> bool:
-    """Return whether the error is about changing an immutable field."""
     return any(phrase in cause.message for cause in error.causes for phrase in _IMMUTABLE)
 
 
 def describe_rejection(error: KubernetesError) -> str:
-    """Describe what was rejected, and by whom."""
     if error.status is None:
         return str(error)
     if webhook := _WEBHOOK.search(error.message):

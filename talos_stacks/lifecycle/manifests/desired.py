@@ -57,7 +57,6 @@ class DesiredManifests:
         return [name for name in (self.inventory_name, "" if self.staged else ownership.SECRETS_INVENTORY) if name]
 
     def display_name(self, manifest: str) -> str:
-        """Return a manifest's name for messages."""
         return describe_manifest(name_of(manifest), self.shown)
 
 

@@ -37,7 +37,6 @@ class Pruner:
         self._claim_owners: dict[str, str] | None = None
 
     async def dry_run(self) -> list[Reference]:
-        """Return the objects that `run` would delete."""
         return [
             reference
             for reference in await self._unlisted()

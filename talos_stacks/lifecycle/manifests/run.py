@@ -213,7 +213,6 @@ async def retry_with_api(
 
 
 def format_reasons(reasons: Mapping[Reference, str]) -> str:
-    """Join each object and its reason into one line."""
     return "; ".join(f"{reference}: {reason}" for reference, reason in reasons.items())
 
 

@@ -55,7 +55,6 @@ class Manifests(ResourceInputs):
 
     @property
     def names(self) -> frozenset[str]:
-        """The manifest names that are safe to show in messages."""
         return frozenset(self.texts)
 
 
@@ -74,7 +73,6 @@ class Secrets(ResourceInputs):
 
     @property
     def objects(self) -> list[Mapping[str, Any]]:
-        """The Secrets, in the order of their names."""
         return [json.loads(text) for _, text in sorted(self.texts.items())]
 
     @property
@@ -110,7 +108,6 @@ class BootstrapManifests(ResourceInputs):
 _COMPARED = ("talos", "settings", "secrets")
 
 failures = partial(check_inputs, kinds=Manifests.property_types(), resource="Manifests")
-"""Yields the property and the reason for each invalid input."""
 secrets_failures = partial(check_inputs, kinds=Secrets.property_types(), resource="ManifestSecrets")
 bootstrap_failures = partial(check_inputs, kinds=BootstrapManifests.property_types(), resource="BootstrapManifests")
 

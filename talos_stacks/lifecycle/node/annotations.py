@@ -8,17 +8,25 @@ from enum import Enum
 from typing import Any
 
 ANNOTATION = "talos-stacks.dev/release"
+"""An installation of Talos has reached a phase in this boot. The value is a `Marker`."""
 TALOSCTL_CORDON = "talos.dev/client-cordoned"
 """Marks the cordon of a drain by talosctl 1.15. Talos does not remove that cordon at boot, unlike its own."""
 CORDON = "talos-stacks.dev/cordoned"
+"""The cordon is from talos-stacks, unless the value is ``FOREIGN_CORDON``."""
 FOREIGN_CORDON = "false"
 """The value of ``CORDON`` if the Node was already cordoned, and we have only taken it out of the load balancers."""
 SOAK = "talos-stacks.dev/soak"
+"""The node has yet to pass its soak."""
 UNVERIFIED = "talos-stacks.dev/unverified"
+"""The node has changed, and has not passed its health gate since."""
 WORKLOADS = "talos-stacks.dev/workloads"
+"""The workloads that had a ready pod on the node before its change, and are not back yet or have failed again."""
 CNI_SWITCH = "talos-stacks.dev/cni-switch"
+"""The workloads that ran on the node before a waived switch of the CNI."""
 CNI_BOOT = "talos-stacks.dev/cni-boot"
+"""The boot that has to end after a waived switch of the CNI."""
 COMMAND = "talos-stacks.dev/command"
+"""A command such as `reboot` has begun to end this boot. `wipe` adds its disks."""
 _COMMAND_LIFETIME = 24 * 3600
 """Seconds after which the same command is a new request, and no longer resumes an interrupted one."""
 _DISKS = "disks"
@@ -50,7 +58,6 @@ class Marker:
 
     @property
     def text(self) -> str:
-        """The annotation's value."""
         return json.dumps(asdict(self) | {"phase": self.phase.value}, sort_keys=True)
 
 
@@ -92,7 +99,6 @@ def command_marker_in(annotations: Mapping[str, str]) -> CommandMarker | None:
 
 
 def recorded_disks_in(annotations: Mapping[str, str]) -> list[Any]:
-    """Return the JSON value of each disk whose wipe did not finish."""
     disks = _command_fields(annotations).get(_DISKS)
     return disks if isinstance(disks, list) else []
 

@@ -136,7 +136,6 @@ class ConfigChange:
 
 
 async def has_config(machine: NodeRef, config: str, credentials: Credentials) -> bool:
-    """Return whether the node responds, and runs exactly this config."""
     try:
         async with NODE_PROBE.client_pool(credentials) as client_pool:
             return await (await client_pool.client(machine)).machine_configuration() == config

@@ -95,7 +95,6 @@ class MachineNode:
             return Unknown.from_error(error)
 
     async def set_marker(self, marker: Marker) -> None:
-        """Record the progress of an installation in the Node's annotations."""
         await self.annotate({ANNOTATION: marker.text})
 
     async def annotate(self, annotations: Mapping[str, str | None], wait_options: WaitOptions | None = None) -> None:
@@ -224,7 +223,6 @@ class MachineNode:
             raise
 
     def describe_leftover_cordon(self, error: Exception) -> str:
-        """Describe an uncordon that has failed."""
         return f"{self._task.machine.name}: may still be cordoned ({error}); run `talos-stacks up`"
 
     async def _cordon_and_drain(self) -> None:

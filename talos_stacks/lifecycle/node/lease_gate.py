@@ -146,7 +146,6 @@ class LeaseReader:
 
 
 def describe_error(error: Exception) -> str:
-    """Describe one of the CLIENT_ERRORS."""
     return f"no API server is ready: {error.seen}" if isinstance(error, NotReady) else f"a request failed: {error}"
 
 
@@ -205,7 +204,6 @@ class LeaseGate:
             self._required[machine.name] += [node for node in dependents if problems[node.name] == ""]
 
     def follow(self, moved: Addressable) -> None:
-        """Use a node's new address from now on."""
         self._control_planes = with_moved(self._control_planes, NodeRef.of(moved))
         if self.is_required(moved):
             self._required[moved.name] = list(with_moved(self._required[moved.name], moved))

@@ -72,7 +72,6 @@ async def find_kept_mounts(client_pool: ClientPool, machine: Addressable) -> lis
 
 
 async def read_kept_mounts(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> list[str]:
-    """Return ``find_kept_mounts`` for a caller that has no client pool."""
     async with wait_options.client_pool(credentials) as client_pool:
         return await find_kept_mounts(client_pool, machine)
 

@@ -32,7 +32,6 @@ class NodeGates:
         self.recovery = RecoveryGate(control_planes, credentials, wait_options, check, self.leases, excused)
 
     async def wait_for_turn(self, machine: Addressable, change: Change) -> None:
-        """Wait until the node may change."""
         while await self.recovery.must_wait(machine, change):
             await self.recovery.wait_for_turn(machine, change)
 
@@ -55,6 +54,5 @@ class NodeGates:
         await self.recovery.abandon(machine)
 
     def follow(self, moved: Addressable) -> None:
-        """Use a node's new address from now on."""
         self.leases.follow(moved)
         self.recovery.follow(moved)

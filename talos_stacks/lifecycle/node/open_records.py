@@ -76,7 +76,6 @@ class OpenRecords:
         return cls(records, matched)
 
     def names_with(self, *kinds: Work) -> set[str]:
-        """Return the nodes that have a record of any of these kinds."""
         return {record.node for record in self.records if record.kind in kinds}
 
     def find_absent(self, names: Iterable[str]) -> set[str]:

@@ -171,7 +171,6 @@ class NodeOutage:
         await self.take_down(disruption, mark_and_act, lambda: self.calls.wait_for_reboot(boot))
 
     def marker(self, command: str, boot: str) -> CommandMarker:
-        """Return the marker of a command that is about to end the boot with this ID."""
         return CommandMarker(command, boot, time.time(), self.prior.was_ready, self.prior.was_serving)
 
     async def read_marked_node(self) -> Node | None:

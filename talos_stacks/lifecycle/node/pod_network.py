@@ -46,7 +46,6 @@ class Connection:
         return not self.failure and not self.node.is_at(self.server.address, self.server.name)
 
     def involves(self, node: Node) -> bool:
-        """Return whether a Node is one of its two ends."""
         return node == self.node or node.is_at(self.server.address, self.server.name)
 
     def __str__(self) -> str:
@@ -104,7 +103,6 @@ class PodProbe:
         return Unknown(f"no API server reaches a pod on another node{reason}", "")
 
     async def delete(self, report: Report) -> None:
-        """Delete the pods, or warn."""
         subject = self._machines[-1]
         try:
             if self._has_begun:
@@ -188,7 +186,6 @@ class PodNetworkWatch:
             await poll_until(self._machine, self._check, replace(self._wait_options, timeout=seconds))
 
     async def aclose(self) -> None:
-        """Delete the probe pods."""
         await self._probe.delete(self._wait_options.report)
 
     async def _find_connections(self) -> list[Connection] | Unknown:

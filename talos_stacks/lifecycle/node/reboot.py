@@ -118,7 +118,6 @@ class NodeReboot:
         return await call(await self._client_pool.client(self._machine))
 
     async def stage_config(self, configuration: str) -> None:
-        """Stage a machine config for the next boot."""
         await self.call_until_accepted(lambda client: client.apply(configuration, mode=ApplyMode.STAGED))
 
     async def wait_for_reboot(self, boot: str, *, talos_drains: bool = False) -> None:

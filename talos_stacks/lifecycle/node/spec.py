@@ -46,7 +46,6 @@ class KubeadmMachine(NodeRef):
 
 
 def with_moved(nodes: Iterable[_Node], moved: _Node) -> tuple[_Node, ...]:
-    """Return the nodes, with one of them at another address."""
     return tuple(moved if node.name == moved.name else node for node in nodes)
 
 
@@ -56,7 +55,6 @@ def read_machine(values: Mapping[str, Any]) -> NodeRef:
 
 
 def write_machine(machine: NodeRef) -> dict[str, Any]:
-    """Return the properties ``node`` and ``address``."""
     return {"node": machine.name, "address": machine.address}
 
 

@@ -22,7 +22,6 @@ def possible_members(topology: Topology, deployed: Collection[str] | None) -> tu
 
 
 def task_fields(topology: Topology, node: Node | KubeadmNode, control_planes: ControlPlanes) -> dict[str, Any]:
-    """Return the fields of a ``NodeTask``."""
     rollout = topology.rollout
     return {
         "machine": NodeRef(node.name, str(node.address)),
@@ -37,7 +36,6 @@ def task_fields(topology: Topology, node: Node | KubeadmNode, control_planes: Co
 
 
 def health_checks_of(topology: Topology) -> HealthChecks:
-    """Return the stack's health checks of the workload."""
     checks = tuple(
         Check(
             preset=check.preset or "",
@@ -65,7 +63,6 @@ def health_checks_of(topology: Topology) -> HealthChecks:
 
 
 def outage_fields(topology: Topology, node: Node, control_planes: ControlPlanes) -> dict[str, Any]:
-    """Return the fields of an ``Outage``."""
     return {
         **task_fields(topology, node, control_planes),
         "accept_quorum_loss": topology.rollout.accept_quorum_loss,

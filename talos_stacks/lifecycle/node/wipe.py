@@ -46,7 +46,6 @@ class Target:
 
     @staticmethod
     def of(name: str, disk: Disk, observed: DataDisks) -> "Target":
-        """Return the target for one of the observed disks."""
         content_ids = tuple(sorted(observed.content_ids(disk)))
         return Target(name, DiskIdentity.of(disk, observed.disks), disk.device_name, content_ids, observed.boot)
 

@@ -195,7 +195,6 @@ class _Removal:
         }
 
     async def run(self) -> Erasure:
-        """Take steps until there is nothing left to do."""
         attempts = _ATTEMPTS
         while True:
             try:

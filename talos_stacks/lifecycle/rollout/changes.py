@@ -78,7 +78,6 @@ _ETCD = ("cluster", "etcd")
 def compare_cluster(
     deployed: Mapping[str, NodeState], desired: Mapping[str, NodeState], topology: Topology
 ) -> ClusterDifference:
-    """Compare what the nodes have with what they are to have."""
     order = RolloutOrder.of(topology)
     names = dict.fromkeys((*order.positions, *sorted(desired), *sorted(deployed)))
     return ClusterDifference(

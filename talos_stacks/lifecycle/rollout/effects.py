@@ -161,7 +161,6 @@ class EffectCheck:
             await all_of(map(wait_for, nodes))
 
     def follow(self, moved: Node) -> None:
-        """Use a node's new address from now on."""
         self._control_planes = with_moved(self._control_planes, moved)
 
     async def _desired_config(self, node: Node) -> str:

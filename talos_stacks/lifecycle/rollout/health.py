@@ -111,7 +111,6 @@ class HealthProbe:
         return self._gates
 
     async def follow(self, moved: Node) -> None:
-        """Use a node's new address from now on."""
         self._topology = self._topology.model_copy(update={"nodes": with_moved(self._topology.nodes, moved)})
         self._members = with_moved(self._members, moved)
         (await self.gates()).follow(moved)
@@ -227,7 +226,6 @@ class HealthProbe:
             self._wait_options.report(progress.warning(node, risk))
 
     async def wait_for_control_planes(self, node: Node) -> None:
-        """Wait until all control planes other than ``node`` are healthy."""
         credentials, control_planes = await self._credentials(), self._topology.controlplanes
         if node.is_controlplane:
             await wait_for_other_control_planes(
@@ -243,7 +241,6 @@ class HealthProbe:
             )
 
     async def wait_for_workers(self, workers: Iterable[Node]) -> None:
-        """Wait until each worker is healthy or in maintenance mode."""
         checks = [(worker, [unless_in_maintenance(*WORKER)]) for worker in workers]
         await wait(checks, await self._credentials(), wait_options=self._wait_options)
 
@@ -310,7 +307,6 @@ class HealthSurvey:
         self._results: dict[MachineType, Once[frozenset[str]]] = {}
 
     async def unhealthy(self, role: MachineType) -> frozenset[str]:
-        """Return the names of the unhealthy nodes of a role."""
         if role not in self._results:
             self._results[role] = Once(lambda: self._probe.find_unhealthy(self._nodes_of(role)))
         return await self._results[role]()

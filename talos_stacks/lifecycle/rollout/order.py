@@ -64,11 +64,9 @@ class RolloutOrder:
         return {name: index for index, group in enumerate(self.groups) for name in group.roles}
 
     def group_of(self, name: str) -> Group:
-        """Return a node's group."""
         return self.groups[self.positions[name]]
 
     def peers_before(self, name: str) -> list[str]:
-        """Return the nodes that precede a node in its group."""
         names = list(self.group_of(name).roles)
         return names[: names.index(name)]
 
@@ -168,5 +166,4 @@ class Deadline:
 
     @property
     def has_passed(self) -> bool:
-        """Whether the time is up."""
         return time.time() >= self.at

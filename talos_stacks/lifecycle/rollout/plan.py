@@ -72,7 +72,6 @@ class RolloutPlan:
     """False if a drain only cordons the Node, because ``rollout.drain.timeout`` is 0."""
 
     def nodes_with(self, *kinds: StepKind) -> tuple[str, ...]:
-        """Return the nodes that take a step of these kinds."""
         return self._nodes(lambda step: step.kind in kinds)
 
     def sharing_drain(self, name: str, kind: StepKind) -> tuple[RolloutStep, ...]:
@@ -83,12 +82,10 @@ class RolloutPlan:
         return tuple(step for step in steps if step.shares_drain)
 
     def steps_after(self, name: str, kind: StepKind | None) -> list[StepKind]:
-        """Return the kinds of the steps that a node takes after one of this kind."""
         later = list(StepKind)[list(StepKind).index(kind) + 1 :] if kind else []
         return [step.kind for step in self.steps.get(name, ()) if step.kind in later]
 
     def count_reboots(self, name: str) -> int:
-        """Return how often a node reboots."""
         return sum(step.reboots + step.reboots_twice for step in self.steps.get(name, ()))
 
     def batches(self, kind: StepKind) -> list[Batch]:
@@ -139,7 +136,6 @@ class UpdateFacts:
 
 
 def plan_rollout(cluster: ClusterDifference, facts: UpdateFacts) -> RolloutPlan:
-    """Return each node's steps."""
     steps = {}
     held = {}
     for name in cluster.nodes:

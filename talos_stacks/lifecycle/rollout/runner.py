@@ -138,7 +138,6 @@ class NodeRunner:
             self._scheduler.release(node)  # last, so that this node's error precedes those of the waiting nodes
 
     async def follow(self, operation: NodeOperation, moved: Node) -> None:
-        """Look for the operation's node at its new address from now on."""
         operation.node = moved
         self._control_planes = with_moved(self._control_planes, moved)
         self._effects.follow(moved)

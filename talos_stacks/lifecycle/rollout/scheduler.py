@@ -38,7 +38,6 @@ class Slots:
         """Whether each holder excludes all others."""
 
     def __contains__(self, name: str) -> bool:
-        """Return whether a node holds a slot."""
         return name in self._holders
 
     async def take(self, name: str, priority: int, is_exclusive: Callable[[], bool]) -> bool:
@@ -60,7 +59,6 @@ class Slots:
         return self._holders[name]
 
     def release(self, name: str) -> None:
-        """Pass a node's slot on."""
         self._holders.pop(name, None)
         self._grant()
 
@@ -214,12 +212,10 @@ class RolloutScheduler:
             raise TimeLimitReached([node.name])
 
     def holds_slot(self, node: Node) -> bool:
-        """Return whether the node has a slot now."""
         return node.name in self._slots[node.machine_type]
 
     @property
     def is_idle(self) -> bool:
-        """Whether no node has a slot now."""
         return not any(map(self.holds_slot, self._topology.nodes))
 
     def is_soaked(self, node: Node) -> bool:
@@ -262,7 +258,6 @@ class RolloutScheduler:
             self._soaked.add((node.role, self._soaking[node.name]))
 
     def follow(self, moved: Node) -> None:
-        """Use a node's new address for its soak."""
         if self._soak:
             self._soak.follow(moved)
 

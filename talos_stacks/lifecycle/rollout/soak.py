@@ -116,7 +116,6 @@ class Soak:
             self._report(progress.notice(machine, f"the next rollout may repeat the soak, because {reason}"))
 
     def follow(self, moved: Addressable) -> None:
-        """Use a node's new address from now on."""
         self._control_planes = with_moved(self._control_planes, NodeRef.of(moved))
 
     async def _resume(self, client_pool: ClientPool, machine: Addressable) -> None:
@@ -162,7 +161,6 @@ class Soak:
         return None
 
     async def _annotate(self, machine: Addressable, value: str | None) -> str:
-        """Set or remove the annotation, and return why that failed."""
         try:
             async with QUICK_PROBE.client_pool(await self._credentials()) as client_pool:
                 await self._node(client_pool, machine, QUICK_PROBE).annotate({SOAK: value})

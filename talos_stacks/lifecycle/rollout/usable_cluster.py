@@ -54,7 +54,6 @@ async def wait_until_usable(
 
 
 async def warn_unless_usable(topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
-    """Check once, and only warn."""
     try:
         await wait_until_usable(topology, credentials, replace(wait_options, backoff=NO_RETRY))
     except NotReady as error:

@@ -84,7 +84,6 @@ class ConfigUpdater:
         return [machine for machine in machines if machine.name not in self._skipped]
 
     async def needs_change(self, machine: NodeRef, change: Change) -> bool:
-        """Return whether ``apply_change`` would change the node's config."""
         is_needed = False
 
         def compare(text: str) -> str:
@@ -212,7 +211,6 @@ class RollingRestart:
         self._gates = NodeGates(control_planes, machines.newest_credentials, wait_options, check)
 
     async def wait_until_can_begin(self) -> None:
-        """Pass the gates of all machines once, without changing any."""
         workers = [worker for worker in self._machines.running(self._workers) if not self._machines.is_leaving(worker)]
         control_planes = self._machines.running(self._control_planes)
         checks = [*control_plane_checks(control_planes), *((worker, WORKER) for worker in workers)]
@@ -240,7 +238,6 @@ class RollingRestart:
         await self._wait_for_lease(worker)
 
     async def change_all(self, change: Change, message: str) -> None:
-        """Change the control planes, then the workers."""
         await self.change_control_planes(change, message)
         for worker in self._machines.running(self._workers):
             await self.change_worker(worker, change, message)

@@ -11,19 +11,16 @@ ALREADY_ROTATED = "alreadyRotated"
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the property and the reason for each invalid input."""
     for kind in KINDS:
         if not isinstance(inputs.get(kind), int) or inputs[kind] < 0:
             yield kind, "must be a rotation count of 0 or more"
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return the kinds whose rotation counter has changed."""
     return [kind for kind in KINDS if inputs[kind] != state.get(kind, 0)]
 
 
 def lowered_counters(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:
-    """Return the kinds whose rotation counter was lowered."""
     return [kind for kind in KINDS if inputs[kind] < state.get(kind, 0)]
 
 

@@ -40,7 +40,6 @@ class CaHistory:
 
     @classmethod
     def of(cls, values: Mapping[str, Any]) -> "CaHistory":
-        """Build it from the resource's properties."""
         return cls(*(tuple(KeyPair(**pair) for pair in values[f"{kind}Pairs"]) for kind in CA_KINDS))
 
 
@@ -153,7 +152,6 @@ class _Fields:
     is_worker: bool
 
     def read(self) -> Trust:
-        """Return the configured CAs."""
         accepted = entry(self.section, "acceptedCAs")
         entries = accepted.value if isinstance(accepted, SequenceNode) else []
         return Trust(self._pem(entry(self.section, "ca")), tuple(map(self._pem, entries)))
@@ -178,7 +176,6 @@ class _Document:
     is_worker: bool
 
     def read(self) -> Trust:
-        """Return the configured CAs."""
         node = entry(self.document, "acceptedCAs")
         accepted = tuple(item.value.strip() for item in node.value) if isinstance(node, SequenceNode) else ()
         if self.is_worker:

@@ -39,7 +39,6 @@ class SnapshotVerifier:
         self._hash = hashlib.sha256()
 
     def write(self, chunk: bytes) -> None:
-        """Process the next chunk."""
         self.size += len(chunk)
         self._first += chunk[: _MAGIC.stop - len(self._first)]
         buffered = self._last + chunk
@@ -147,14 +146,12 @@ class CaScanner:
         self._found: set[str] = set()
 
     def write(self, chunk: bytes) -> None:
-        """Process the next chunk."""
         self._buffer += chunk
         if len(self._buffer) > _BATCH:
             self._scan()
             del self._buffer[:-_MAX_RECORD]  # a record that was cut off is scanned again
 
     def finish(self) -> frozenset[str]:
-        """Return the fingerprints of the CAs."""
         self._scan()
         return frozenset(self._found)
 

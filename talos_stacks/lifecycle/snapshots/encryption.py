@@ -155,6 +155,5 @@ class _CallbackWriter(io.BufferedIOBase):
         self._consume = consume
 
     def write(self, chunk: Any) -> int:
-        """Pass a chunk to the callback."""
         self._consume(chunk)
         return len(chunk)

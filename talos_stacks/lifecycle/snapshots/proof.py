@@ -23,12 +23,10 @@ class RunningEtcd:
 
     @property
     def is_restored(self) -> bool:
-        """Whether etcd has started from the snapshot."""
         return self.revision in self.expected
 
     @property
     def problem(self) -> str:
-        """The description of an etcd that is not the restored one."""
         return (
             f"the snapshot was not restored: {label(self.machine)} runs an etcd with other data, whose revision"
             f" {self.revision} does not follow from the snapshot"

@@ -310,7 +310,6 @@ def _has_etcd_volume(configuration: str) -> bool:
 
 
 def is_corrupt(observations: Iterable[EtcdDataObservation]) -> bool:
-    """Return whether any member reports a CORRUPT alarm."""
     return any(alarm.kind == CORRUPT for node in observations if node.status for alarm in alarms_in(node.status))
 
 

@@ -107,7 +107,6 @@ class SnapshotStorage:
                 _obstore().put(store, f"{prefix}/{name}".lstrip("/"), file, max_concurrency=UPLOAD_CONCURRENCY)
 
     def names(self) -> list[str]:
-        """Return the names of the stored files."""
         if not self.to.startswith(S3):
             folder = self.base / self.to
             with _translate_errors(self.to, "list"):
@@ -118,13 +117,11 @@ class SnapshotStorage:
         return [item["path"].rpartition("/")[2] for item in objects]
 
     def remove(self, names: Iterable[str]) -> None:
-        """Delete files from a folder."""
         with _translate_errors(self.to, "delete"):
             for name in names:
                 (self.base / self.to / name).unlink(missing_ok=True)
 
     def location_of(self, name: str) -> str:
-        """Return the path or URL of the snapshot with this name."""
         return f"{self.to.rstrip('/')}/{name}"
 
     @contextlib.contextmanager

@@ -36,13 +36,11 @@ class AccessObject:
 
     @property
     def path(self) -> str:
-        """The object's API path."""
         root = f"/apis/{self.api_version}" if "/" in self.api_version else f"/api/{self.api_version}"
         return f"{root}/namespaces/{NAMESPACE}{'' if self._is_namespace else f'/{self.kind.lower()}s/{self.name}'}"
 
     @property
     def manifest(self) -> dict[str, Any]:
-        """The object to apply."""
         namespace = {} if self._is_namespace else {"namespace": NAMESPACE}
         metadata = {"name": self.name, **namespace, "labels": {_LABEL: MANAGER}}
         return {"apiVersion": self.api_version, "kind": self.kind, "metadata": metadata, **self.content}
@@ -63,7 +61,6 @@ NAMESPACE_OBJECT = AccessObject("v1", "Namespace", NAMESPACE)
 
 
 def is_managed(live: Object) -> bool:
-    """Return whether a live object has the label of this program."""
     return bool((live["metadata"].get("labels") or {}).get(_LABEL) == MANAGER)
 
 
@@ -97,7 +94,6 @@ def service_account(role: str) -> AccessObject:
 
 
 def role_secret(role: str) -> AccessObject:
-    """Return the Secret that Talos creates for a role."""
     return AccessObject("v1", "Secret", account_name(role))
 
 

@@ -36,7 +36,6 @@ _PUBLISHED = ("cluster", "endpoints", "nodes", "groups")
 """The properties that end up in Kubernetes objects."""
 
 failures = partial(check_inputs, kinds=TalosAccess.property_types(), resource="TalosAccess")
-"""Yields the property and the reason for each invalid input."""
 
 
 def changed(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> list[str]:

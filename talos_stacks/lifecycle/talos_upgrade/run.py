@@ -226,7 +226,6 @@ class _Upgrade:
         }
 
     async def run(self) -> Mapping[str, str]:
-        """Take steps until there is nothing left to do."""
         if self._release.is_before_bootstrap:
             is_new = await wait_for_api(self._machine, self._client_pool.credentials, wait_options=self._wait_options)
             return await self._installed_on_disk(is_configured=not is_new)
@@ -439,6 +438,5 @@ class _Upgrade:
 
 
 def _describe_failure(installed: InstallResult) -> str:
-    """Describe how an installer failed."""
     code = "without an exit code" if installed.exit_code is None else f"with exit code {installed.exit_code}"
     return f"the installer failed {code}: {redact('; '.join(installed.last_lines)) or 'no output'}"

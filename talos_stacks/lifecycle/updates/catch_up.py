@@ -282,7 +282,6 @@ class _Search:
         return any(has_unfinished_step(kubernetes_nodes.get(address)) for address in self._addresses(name))
 
     async def query(self, names: Sequence[str]) -> None:
-        """Query each node once."""
         await asyncio.gather(*map(self._find, names))
 
     async def wait(self, names: Sequence[str], report: Report) -> None:

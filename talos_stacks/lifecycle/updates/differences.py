@@ -62,7 +62,6 @@ class Requirements:
     """Whether the state must not be from a newer release. Only a command that changes nothing may do without that."""
 
     def rejects(self, difference: Difference) -> bool:
-        """Return whether the difference matters to the command."""
         if difference.node in self.besides:
             return False
         if difference.node in self.targets:

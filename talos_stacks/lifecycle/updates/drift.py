@@ -21,7 +21,6 @@ from talos_stacks.topology import Node
 
 
 def with_address(state: DeployedState, name: str, address: str) -> DeployedState:
-    """Return the state with a node at another address than Pulumi has stored."""
     return replace(
         state,
         nodes={**state.nodes, name: replace(state.nodes[name], address=address)},
@@ -31,7 +30,6 @@ def with_address(state: DeployedState, name: str, address: str) -> DeployedState
 
 
 def with_talos(state: DeployedState, name: str, talos: InstalledTalos) -> DeployedState:
-    """Return the state with the Talos that a node runs."""
     ahead = replace(state.ahead, releases=state.ahead.releases | {name})
     return replace(state, releases={**state.releases, name: talos}, ahead=ahead)
 
@@ -42,7 +40,6 @@ def with_unbooted(state: DeployedState, name: str, talos: InstalledTalos) -> Dep
 
 
 def with_config(state: DeployedState, name: str, text: str) -> DeployedState:
-    """Return the state with the machine config that a node has."""
     applied = state.nodes[name]
     ahead = replace(state.ahead, configs=state.ahead.configs | {name})
     kubernetes = state.kubernetes

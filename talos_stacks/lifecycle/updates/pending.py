@@ -70,7 +70,6 @@ class PendingChanges:
 
     @property
     def raises_contract(self) -> bool:
-        """Whether the stack file has a higher contract than the state."""
         return self.contract is not None and self.contract.is_raise
 
     def desired_talos(self, node: Node) -> InstalledTalos | None:
@@ -140,7 +139,6 @@ def compare_nodes(pending: PendingChanges, replaced: Set[str], *, only: Node | N
 
 
 def deployed_node(state: DeployedState, name: str) -> NodeState:
-    """Return what a node has according to the state."""
     return NodeState(
         address=state.locations.get(name, ""),
         talos=state.releases.get(name),
@@ -152,7 +150,6 @@ def deployed_node(state: DeployedState, name: str) -> NodeState:
 
 
 def desired_node(pending: PendingChanges, node: Node) -> NodeState:
-    """Return what a node is to have."""
     return NodeState(
         address=str(node.address),
         talos=pending.desired_talos(node),

@@ -155,7 +155,6 @@ class History:
 
     @property
     def names(self) -> Collection[str]:
-        """The nodes whose change this operation has begun."""
         return self._begun.keys()
 
     def inherit(self, record: RecoveryRecord) -> None:
@@ -164,7 +163,6 @@ class History:
         self._earlier_damage.update(_identify(record, baseline) for baseline in record.baselines)
 
     def begin(self, name: str, node_name: str, kinds: Collection[str]) -> frozenset[TakenStep]:
-        """Return the steps that a node is about to take."""
         self._begun[name] = frozenset(TakenStep(name, node_name, kind) for kind in kinds or [UNPLANNED])
         return self._begun[name]
 

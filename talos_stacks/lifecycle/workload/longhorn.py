@@ -96,7 +96,6 @@ class ErasedDisk:
 
     @property
     def problem(self) -> str:
-        """What is wrong, in one line."""
         return f"Longhorn does not use the disk {self.spec.get('path')} of {self.node} ({_REASON})"
 
     @property

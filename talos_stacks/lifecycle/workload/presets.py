@@ -42,7 +42,6 @@ def describe_selection(check: Check) -> str:
 
 
 def reference(obj: Object) -> Reference:
-    """Return the identity of a selected object."""
     return Reference(obj["kind"], obj["metadata"].get("namespace", ""), obj["metadata"]["name"])
 
 
@@ -100,12 +99,10 @@ async def find_replicas(client: Client, volumes: Sequence[Object]) -> Copies:
 
 
 async def find_osds(client: Client, clusters: Sequence[Object]) -> Copies:
-    """Return the OSDs of CephClusters."""
     return {reference(cluster): await _pods(client, cluster, {"app": "rook-ceph-osd"}) for cluster in clusters}
 
 
 async def find_instances(client: Client, clusters: Sequence[Object]) -> Copies:
-    """Return the instances of CloudNativePG Clusters."""
     copies = {}
     for cluster in clusters:
         labels = {"cnpg.io/cluster": reference(cluster).name, "cnpg.io/podRole": "instance"}
@@ -240,7 +237,6 @@ def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -
 
 
 async def _ready_pods(client: Client, labels: Mapping[str, str]) -> dict[tuple[str, str], Object]:
-    """Return the ready pods with these labels, by namespace and name."""
     listed = await client.get("/api/v1/pods", labelSelector=",".join(f"{key}={labels[key]}" for key in labels))
     return {
         (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod

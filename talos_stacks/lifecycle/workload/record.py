@@ -55,7 +55,6 @@ class RecoveryRecord:
 
     @property
     def deletes_node(self) -> bool:
-        """Whether the change deletes the Node."""
         return self.holder != self.node_name
 
     @property
@@ -65,7 +64,6 @@ class RecoveryRecord:
 
     @property
     def names(self) -> frozenset[str]:
-        """The changed node and its successor."""
         return frozenset((self.name, self.machine.name if self.machine else self.name))
 
     @property
@@ -108,7 +106,6 @@ class RecoveryRecord:
         return next((baseline.ready for baseline in self.baselines if baseline.controller == controller), 0)
 
     def has_taken(self, name: str, kind: str) -> bool:
-        """Return whether the rollout has taken a step of this kind on a node."""
         return any(step.name == name and step.kind == kind for step in self.steps)
 
     def changed_among(self, node_names: Collection[str]) -> frozenset[str]:

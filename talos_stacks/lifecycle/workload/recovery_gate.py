@@ -65,10 +65,8 @@ class RecoveryGate:
         self._shared_until = 0.0
         self._waiting: list[str] = []
         self.changed: set[str] = set()
-        """The nodes that this operation has changed."""
 
     def follow(self, moved: Addressable) -> None:
-        """Use a node's new address from now on."""
         self._list.control_planes = with_moved(self._list.control_planes, NodeRef.of(moved))
         if record := self._changing.get(moved.name):
             self._changing[moved.name] = replace(record, machine=NodeRef.of(moved))

@@ -81,5 +81,4 @@ class HealthChecks:
 
 
 def is_skipped() -> bool:
-    """Return whether the user skips the checks in this run."""
     return os.environ.get(SKIP) == "1"
