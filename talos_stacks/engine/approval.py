@@ -43,7 +43,6 @@ class PlanId:
         return cls(*match.groups())
 
     def __str__(self) -> str:
-        """The ID as users see it."""
         return f"{self.run}-{self.attempt}-{self.states}"
 
 

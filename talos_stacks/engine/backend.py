@@ -147,12 +147,10 @@ class MissingStackError(CliError):
 
 
 def resources(stack: StackRef) -> Resources:
-    """Return the resources in the state, with their secrets encrypted."""
     return _resources_in(_run_json(pulumi_executable(), stack, "stack", "export"))
 
 
 def decrypted_resources(stack: StackRef) -> Resources:
-    """Return the resources in the state, with their secrets in plaintext."""
     return _resources_in(_run_decrypting(stack, "stack", "export", "--show-secrets"))
 
 
@@ -233,17 +231,14 @@ def set_secret(stack: StackRef, key: str, value: str) -> None:
 
 
 def set_value(stack: StackRef, path: str, value: int | str) -> None:
-    """Set a value in a stack's config."""
     _run(pulumi_executable(), stack, "config", "set", "--path", f"{PROJECT}:{path}", str(value))
 
 
 def remove_secret(stack: StackRef, key: str) -> None:
-    """Remove a secret from a stack's config."""
     _run(pulumi_executable(), stack, "config", "rm", f"{PROJECT}:{key}")
 
 
 def rename_resource(stack: StackRef, urn: str, name: str) -> None:
-    """Rename a resource in the state."""
     _run(pulumi_executable(), stack, "state", "rename", urn, name, "--yes")
 
 
@@ -277,7 +272,6 @@ def run_in_project(folder: Path, *arguments: str) -> Result:
 
 
 def explain_failure(stack: StackRef, stderr: str) -> str:
-    """Return the problem and the fix for a Pulumi command that could not use a stack."""
     return str(_failure(stack, stderr))
 
 
@@ -355,7 +349,6 @@ class History:
     """The outcome of a stack's recent updates."""
 
     is_finished: bool = True
-    """Whether the last update succeeded."""
     changed_at: float = 0.0
     """The Unix time at which the latest change was complete. If the entries do not reach back to it, a later time."""
 

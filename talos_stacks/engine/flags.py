@@ -29,7 +29,6 @@ def flag_names(arguments: Iterable[str]) -> list[str]:
 
 
 def flag_values(arguments: Iterable[str], *flags: str) -> list[str]:
-    """Return the values that any of these flags has."""
     return [value for flag, value in parse_arguments(arguments) if flag in flags]
 
 
@@ -122,17 +121,14 @@ def logflow_error(arguments: Sequence[str], environment: Mapping[str, str]) -> s
 
 
 def starts_plugins(arguments: Sequence[str]) -> bool:
-    """Return whether ``pulumi ARGUMENTS`` starts provider plugins."""
     return _command(arguments) in _WITH_PLUGINS
 
 
 def takes_lock(arguments: Sequence[str]) -> bool:
-    """Return whether ``pulumi ARGUMENTS`` may lock a stack."""
     return any(word in _LOCKING for flag, word in parse_arguments(arguments) if not flag)
 
 
 def is_preview(arguments: Sequence[str]) -> bool:
-    """Return whether ``pulumi ARGUMENTS`` is the command ``preview``."""
     return _command(arguments) in ("preview", "pre")
 
 

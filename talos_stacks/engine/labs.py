@@ -16,7 +16,6 @@ ONLY_IN_LAB = "only the lab's copy of the stack file has it, and `talos-stacks l
 
 
 def is_inside_lab(stack: StackRef) -> bool:
-    """Return whether this command runs inside the stack's lab."""
     return simulated_stack() == stack.name
 
 

@@ -46,7 +46,6 @@ class Forwarder:
             send(signal.SIGTERM)
 
     def handle(self, number: int, _: object) -> None:
-        """Handle a signal."""
         if self._is_handling:
             return
         self._is_handling = True
@@ -64,7 +63,6 @@ class Forwarder:
         self._on_signal(self.count)
 
     def close(self) -> None:
-        """End the witness."""
         if self._witness:
             with self._witness:
                 self._witness.kill()

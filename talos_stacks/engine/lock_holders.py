@@ -88,7 +88,6 @@ def holders_in_error(text: str) -> list[LockHolder]:
 
 
 def holders_in_files(locks: Iterable[bytes]) -> list[LockHolder]:
-    """Return the holder of each lock file."""
     return [_parse_file(content) for content in locks]
 
 

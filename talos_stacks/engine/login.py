@@ -74,7 +74,6 @@ class Kubectl:
             raise CliError(f"not signed in: the context {self.context} has no credentials; {_KUBECONFIG_HINT}")
 
     def get(self, path: str) -> dict[str, Any]:
-        """Read an object."""
         return self._request("get", f"--raw={path}")
 
     def post(self, path: str, body: Mapping[str, Any]) -> dict[str, Any]:
@@ -247,7 +246,6 @@ def _read_secret(kubectl: Kubectl, role: str) -> tuple[dict[str, str], datetime]
 
 
 def default_path() -> Path:
-    """Return the talosconfig that talosctl reads by default."""
     home = Path(os.environ.get("TALOS_HOME", ""))
     return Path(os.environ.get("TALOSCONFIG") or (home if home.is_absolute() else Path.home() / ".talos") / "config")
 

@@ -25,7 +25,6 @@ _PASSPHRASE_PROVIDERS = ("", "default", "passphrase")
 
 
 def has_passphrase() -> bool:
-    """Return whether Pulumi finds a passphrase in the environment."""
     return PASSPHRASE in os.environ or f"{PASSPHRASE}_FILE" in os.environ
 
 

@@ -61,7 +61,6 @@ def can_leave_orphan(operation: dict[str, Any]) -> bool:
 
 
 def has_orphans(deployment: Mapping[str, Any]) -> bool:
-    """Return whether any pending operation of an exported state can have left an orphan."""
     return any(map(can_leave_orphan, deployment.get("pending_operations") or ()))
 
 

@@ -52,7 +52,6 @@ class PreviewStep:
     kind: str
     name: str
     diff_reasons: tuple[str, ...]
-    """The properties that differ."""
     old: Mapping[str, Any] = field(repr=False)
     """The inputs and outputs in the state, or those that a refresh observed."""
     new: Mapping[str, Any] = field(repr=False)
@@ -86,7 +85,6 @@ class PulumiPreview:
     """Informational messages, and what the program and the providers have printed."""
     report: ProgramReport = field(default_factory=ProgramReport, repr=False)
     is_partial: bool = False
-    """Whether Pulumi was told to leave some resources alone."""
     unreachable: tuple[str, ...] = ()
     """The URNs of the resources that failed because their hosts are down."""
     options: Sequence[str] = ()
@@ -211,7 +209,6 @@ def _crash_report(diagnostics: Iterable[Mapping[str, str]]) -> tuple[str, ...]:
 
 
 def _messages(diagnostics: Iterable[Mapping[str, str]], *severities: str) -> tuple[str, ...]:
-    """Return the distinct messages of some severities."""
     messages = (_message(entry) for entry in diagnostics if entry["severity"] in severities)
     return tuple(dict.fromkeys(filter(None, messages)))
 

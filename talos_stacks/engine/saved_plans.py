@@ -170,7 +170,6 @@ def plan_file(folder: Path, stack: str) -> Path:
 
 
 def save_erasures(file: Path, erasures: Sequence[Erasure]) -> None:
-    """Add the list to a plan that was just written."""
     content = {_ERASURES_KEY: [*map(asdict, erasures)], **json.loads(file.read_bytes())}
     file.write_text(json.dumps(content, indent=1), encoding="utf-8")
 

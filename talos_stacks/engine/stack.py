@@ -281,7 +281,6 @@ class PulumiStack:
         )
 
     def is_missing(self) -> bool:
-        """Return whether the backend reports that it has no such stack."""
         return bool(NO_STACK.search(self.run("stack", "--show-name").stderr))
 
     def create(self) -> None:

@@ -89,7 +89,6 @@ class StackFile(StackRef):
 
     @property
     def patches(self) -> Path:
-        """The patches folder."""
         return self.folder / "patches"
 
     @property
@@ -106,7 +105,6 @@ class StackFile(StackRef):
         return self.origins.locate(finding)
 
     def format_findings(self, findings: Iterable[Finding]) -> str:
-        """Format findings, one per line, with their line numbers."""
         return "\n".join(str(self.locate(finding)) for finding in findings)
 
 

@@ -53,7 +53,6 @@ def list_files(store: Any, prefix: str) -> list[Any]:
 
 
 def read_file(store: Any, path: str) -> bytes:
-    """Return the content of a file."""
     return bytes(obstore.get(store, path).bytes())
 
 
@@ -119,7 +118,6 @@ class StateBackup:
 
     @property
     def resources(self) -> int:
-        """The number of resources in the backup."""
         return len(self.deployment.get("resources") or ())
 
     def __str__(self) -> str:

@@ -54,7 +54,6 @@ class StateFiles:
         return (state["checkpoint"].get("latest") or {}).get("pending_operations") or []
 
     def locks(self) -> Iterator[bytes]:
-        """Yield the content of each lock file."""
         for path in sorted((self._root / lock_folder(self._project, self._stack)).glob("*.json")):
             with suppress(FileNotFoundError):  # its update has just ended
                 yield path.read_bytes()
@@ -69,6 +68,5 @@ def _is_json(path: Path) -> bool:
 
 
 def can_read_locks(url: str) -> bool:
-    """Return whether the lock files of a backend can be read without Pulumi."""
     has_s3_key = bool(os.environ.get("AWS_ACCESS_KEY_ID")) and "profile=" not in url
     return url.startswith(SCHEME) or (url.startswith("s3://") and has_s3_key)

@@ -185,7 +185,6 @@ class ReplacementMarker:
             )
 
     def finish(self) -> None:
-        """Remove the tag."""
         result = self._target.run("stack", "tag", "rm", self._tag)
         if result.returncode:
             warn(f"the stack tag {self._tag} cannot be removed, so the next replacement of {self._node} needs --again")

@@ -72,7 +72,6 @@ def _client(kubeconfig: Path) -> Client:
 
 
 def _server_url(kubeconfig: str) -> str:
-    """Return the API server URL of the current context."""
     (config,) = load(kubeconfig)
     contexts, clusters = ({entry["name"]: entry for entry in config[key]} for key in ("contexts", "clusters"))
     name = contexts[config["current-context"]]["context"]["cluster"]

@@ -23,7 +23,6 @@ class RunningCluster:
 
     @property
     def has_talos_control_plane(self) -> bool:
-        """Whether a control plane node runs Talos."""
         return any(node.is_control_plane and node.is_reporting and not node.is_foreign for node in self.listed)
 
     def kubeadm_nodes(self, *, is_talos_cluster: bool) -> list[nodes.Node]:

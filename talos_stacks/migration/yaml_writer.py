@@ -63,7 +63,6 @@ def literal(text: str) -> str:
 
 
 def block(values: Mapping[str, Any], indent: str = "") -> Iterator[str]:
-    """Yield the lines of a map."""
     return block_lines({_scalar(key): _plain(value, indent) for key, value in values.items()}, indent)
 
 
@@ -77,7 +76,6 @@ def stack_file(about: Iterable[str], cluster: Mapping[str, Any]) -> str:
 
 
 def comment(text: str, indent: str = "") -> Iterator[str]:
-    """Yield the lines of a comment."""
     start = f"{indent}# "
     yield from textwrap.wrap(text, WIDTH, initial_indent=start, subsequent_indent=start, break_on_hyphens=False)
 

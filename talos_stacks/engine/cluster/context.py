@@ -62,7 +62,6 @@ class ClusterContext:
 
     @property
     def name(self) -> str:
-        """The name of the deployed cluster."""
         return self.deployed_name or self.topology.name
 
     @property

@@ -124,7 +124,6 @@ async def rewrite_secrets(api: Client, key: str) -> int:
 
 
 async def _secret_paths(api: Client) -> AsyncIterator[str]:
-    """Yield the path of every Secret."""
     query = {"limit": "500"}
     while True:
         page = await api.get("/api/v1/secrets", **query)
@@ -140,7 +139,6 @@ class MigrationProgress:
     """The observed state of a cluster at the end of a migration."""
 
     blockers: tuple[str, ...]
-    """The reasons why the migration is not complete."""
     leftovers: Leftovers
     key: str | None
     """The fingerprint of the encryption-at-rest key: empty without a key, None if the control planes disagree."""
@@ -247,7 +245,6 @@ def remaining_steps(
 
 
 def _cluster_steps(context: ClusterContext, progress: MigrationProgress) -> Iterator[RemainingStep]:
-    """Yield the remaining steps in the stack file and in the cluster."""
     stack, topology = context.stack, context.topology
     yield from (
         RemainingStep(blocker, "continue the migration: docs/how-to/migrate-from-kubeadm.md#5-migrate-in-steps")

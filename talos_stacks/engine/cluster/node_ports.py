@@ -17,7 +17,6 @@ from talos_stacks.topology.port_forwards import forwarded_addresses
 
 
 def has_closed_ports(topology: Topology) -> bool:
-    """Return whether the route to the nodes leads through ports that must be opened first."""
     return topology.platform.port_forward_mode == "during-up" and not topology.remote_access.kubernetes_url
 
 

@@ -98,7 +98,6 @@ class RestoreCheckpoint:
 
     @property
     def path(self) -> Path:
-        """The file that a rerun reads."""
         return self._old_path if self._read(self._old_path) and not self._read(self._path) else self._path
 
     def expected_revisions(self, snapshot: SnapshotFile) -> range | None:
@@ -130,7 +129,6 @@ class RestoreCheckpoint:
             warn(f"cannot write {self._path}: {error.strerror}; after an interruption, the restore starts over")
 
     def remove(self) -> None:
-        """Delete the checkpoint."""
         self._path.unlink(missing_ok=True)
         if self._read(self._old_path):
             self._old_path.unlink()

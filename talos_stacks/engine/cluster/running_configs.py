@@ -29,7 +29,6 @@ class RunningConfig:
     text: str = field(default="", repr=False)
     error: str = ""
     in_maintenance: bool = False
-    """Whether the node is in maintenance mode."""
     persistent: str = field(default="", repr=False)
     """The config on disk, which differs from ``text`` while one is staged or tried. Empty if there is none."""
 

@@ -45,7 +45,6 @@ class NodeDifference:
 
     @property
     def differs(self) -> bool:
-        """Whether there is any difference."""
         return bool(self.changes or self.only)
 
     @property
@@ -72,7 +71,6 @@ class NodeDifference:
             yield f"  {colorize(address_hints(f'! {read_once}'), 'yellow')}"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the differences as JSON data."""
         return {
             "stack": self.stack,
             "node": self.node,
@@ -96,7 +94,6 @@ class NodeDifference:
 
 
 def one_sided_nodes(stack: str, old: Mapping[str, object], new: Mapping[str, object]) -> Iterator[NodeDifference]:
-    """Yield the nodes that exist on one side only."""
     for name in sorted(old.keys() ^ new.keys()):
         yield NodeDifference(stack, name, only="old" if name in old else "new")
 
@@ -127,7 +124,6 @@ def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tupl
 
 
 def diff_node(stack: str, node: str, old: ComparableConfig, new: ComparableConfig, cause: Cause) -> NodeDifference:
-    """Compare two machine configs of a node."""
     fields = immutable_changes(old.documents, new.documents)
     return NodeDifference(stack, node, compare_for_display(old.redacted, new.redacted), fields=fields, cause=cause)
 

@@ -73,7 +73,6 @@ class Rendering:
 
     @cached_property
     def _existing(self) -> tuple[str, ...]:
-        """The relative paths of the files in the directory."""
         return tuple(_walk(self.folder, ""))
 
     @cached_property
@@ -87,7 +86,6 @@ class Rendering:
         )
 
     def _is_unchanged(self, name: str, mode: int) -> bool:
-        """Return whether a file already has the right content and mode."""
         path = self.folder / name
         try:
             current_mode = path.lstat().st_mode
@@ -136,7 +134,6 @@ def _walk(folder: Path, prefix: str) -> Iterator[str]:
 
 
 def _link_or_copy(old: Path, new: Path) -> None:
-    """Hard-link a file, or copy it if the file system does not support that."""
     try:
         os.link(old, new, follow_symlinks=False)
     except OSError:

@@ -64,7 +64,6 @@ class PreparedStack:
 
     @property
     def stack(self) -> str:
-        """The stack's name."""
         return self.file.name
 
     def node(self, name: str) -> Node:
@@ -82,7 +81,6 @@ class PreparedStack:
 
     @property
     def uses_placeholders(self) -> bool:
-        """Whether all secrets are placeholders."""
         return self.values is None
 
     def with_secrets(self, state: "DeployedState") -> "PreparedStack":
@@ -122,7 +120,6 @@ class PreparedStack:
         return sampled_paths(self.patches(node), partial(self._generate, node, self.bundle))
 
     def finals(self) -> dict[str, str]:
-        """Return the final machine configs of all nodes, by name."""
         return {node.name: self.final(node) for node in self.plan.topology.nodes}
 
     def works_with_talosctl(self, node: Node) -> bool:

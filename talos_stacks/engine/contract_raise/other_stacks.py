@@ -36,7 +36,6 @@ class OtherStack:
 
 
 def other_stacks(stack: StackFile) -> Iterator[OtherStack]:
-    """Yield the project's other stacks with a cluster."""
     for name in stack_names(stack.folder):
         contract = OLDEST_CONTRACT
         try:

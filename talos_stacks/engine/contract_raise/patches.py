@@ -75,7 +75,6 @@ class PatchPlanner:
     others: Sequence[OtherStack]
 
     def plan(self, common: RewriteOptions, skipped: Collection[str]) -> PatchChanges:
-        """Return the changes of all files but ``skipped``."""
         topology, sources, changes = self.rendered.topology, Sources(self.project / "patches"), PatchChanges()
         nodes_by_folder: dict[str, list[str]] = {}
         for node in topology.nodes:

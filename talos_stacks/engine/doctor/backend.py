@@ -17,7 +17,6 @@ from talos_stacks.topology.platforms import platform_secrets
 
 
 def check_backend(subject: CheckTarget) -> Iterator[Finding]:
-    """Check that the user is logged in, the stack exists and its secrets can be decrypted."""
     if find_tool(PULUMI) is None:
         yield notice("backend", "not checked, because pulumi is not installed yet")
         return
@@ -60,7 +59,6 @@ def _check_stack(subject: CheckTarget, name: str) -> Finding:
 
 
 def _check_secrets(subject: CheckTarget, stack: StackFile, *, can_be_read: bool) -> Iterator[Finding]:
-    """Check that the platform's secrets are set, and that all secrets can be decrypted."""
     kind = subject.topology.platform.kind if subject.topology else ""
     required = platform_secrets(subject.topology) if subject.topology else ()
     missing = [name for name in required if stack.is_missing(name)]

@@ -43,7 +43,6 @@ _MAX_SKEW_SECONDS = 60.0
 
 
 def check_pulumi(_: CheckTarget) -> Iterator[Finding]:
-    """Check that a supported Pulumi is on PATH, is cached, or can be downloaded or built."""
     executable, problem = find_tool(PULUMI), "pulumi is not on PATH"
     if path := shutil.which(PULUMI.name):
         problem = version_problem(PULUMI, Path(path))
@@ -143,7 +142,6 @@ def _succeeds(*command: str) -> bool:
 
 
 def check_plugins(subject: CheckTarget) -> Iterator[Finding]:
-    """Check for the provider plugins that an update starts."""
     providers = ["talos"]
     if subject.topology and (provider := PROVIDERS.get(subject.topology.platform.kind)):
         providers.append(provider.package)
@@ -171,7 +169,6 @@ def check_namespaces(_: CheckTarget) -> Iterator[Finding]:
 
 
 def check_tools(_: CheckTarget) -> Iterator[Finding]:
-    """Check for the optional tools talosctl and kubectl."""
     missing = [name for name in ("talosctl", "kubectl") if not shutil.which(name)]
     if missing:
         yield notice("tools", f"not on PATH: {', '.join(missing)}; useful for operators, but not required")

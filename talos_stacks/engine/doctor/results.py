@@ -21,7 +21,6 @@ class CheckTarget:
 
 
 def passed(check: str, message: str) -> Finding:
-    """Return the result of a check that has found nothing."""
     return Finding(Location(), message, "", check=check, severity=Severity.PASSED)
 
 

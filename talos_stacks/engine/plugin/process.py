@@ -15,7 +15,6 @@ from talos_stacks.engine.plain_hints import address_plain_hints
 
 
 def stack_of(urn: str) -> str:
-    """Return the name of a resource's stack."""
     return urn.removeprefix("urn:pulumi:").partition("::")[0]
 
 

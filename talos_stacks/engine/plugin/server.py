@@ -124,7 +124,6 @@ class Plugin(sdk.Provider):
         self._snapshot: DestroySnapshot | None = None
 
     async def check_config(self, request: sdk.CheckRequest) -> sdk.CheckResponse:
-        """Accept the configuration unchanged."""
         return sdk.CheckResponse(request.new_inputs, [])
 
     async def diff_config(self, request: sdk.DiffRequest) -> sdk.DiffResponse:
@@ -132,7 +131,6 @@ class Plugin(sdk.Provider):
         return sdk.DiffResponse()
 
     async def configure(self, request: sdk.ConfigureRequest) -> sdk.ConfigureResponse:
-        """Store the credentials."""
         config = plain(request.args)
         add_credentials(config)
         add_secrets([config.get(_CLOUD) or ""])
@@ -187,7 +185,6 @@ class Plugin(sdk.Provider):
         return sdk.CheckResponse(None, [sdk.CheckFailure(*failure) for failure in failures])
 
     async def diff(self, request: sdk.DiffRequest) -> sdk.DiffResponse:
-        """Compare the inputs with the state."""
         inputs = plain(request.new_inputs)
         response = resource_of(request.urn).diff(plain(request.old_state), inputs)
         if inputs.get(REPEAT) is True and not response.changes:
@@ -204,7 +201,6 @@ class Plugin(sdk.Provider):
         return sdk.CreateResponse(request.urn.rpartition("::")[2], properties)
 
     async def update(self, request: sdk.UpdateRequest) -> sdk.UpdateResponse:
-        """Update a resource."""
         state, inputs = plain(request.olds), plain(request.news)
         if request.preview:
             return sdk.UpdateResponse(with_changes(request.news, resource_of(request.urn).planned(state, inputs)))
@@ -236,7 +232,6 @@ class Plugin(sdk.Provider):
                 )
 
     async def delete(self, request: sdk.DeleteRequest) -> None:
-        """Delete a resource."""
         state = plain(request.properties)
         self._remember_control_planes(state)
         await self._interruptible(self._delete(request.urn, state))
@@ -354,15 +349,12 @@ class Servicer(ProviderServicer):
         return await _plain_errors(super().Diff(request, context), context, request.urn)
 
     async def Create(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Create a resource."""
         return await _plain_errors(super().Create(request, context), context, request.urn)
 
     async def Update(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Update a resource."""
         return await _plain_errors(super().Update(request, context), context, request.urn)
 
     async def Read(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Read a resource's live state."""
         return await _plain_errors(super().Read(request, context), context, request.urn)
 
     async def Delete(self, request: Any, context: Any) -> Any:  # noqa: N802

@@ -185,7 +185,6 @@ async def _wait_for_release(owner: _Owner, engine_processes: Sequence[int], rese
 
 
 def main() -> int:
-    """Serve the process that has started this one."""
     # A CI runner may signal every process of a canceled job, but Pulumi needs the ports to finish its steps.
     for number in STOP_SIGNALS:
         signal.signal(number, lambda *_: None)

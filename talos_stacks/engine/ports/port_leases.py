@@ -70,7 +70,6 @@ class Lease:
 
     @property
     def forward(self) -> PortForward:
-        """The port forward on the gateway."""
         return PortForward(self.public, self.address, self.kind + self.public % _SLOTS)
 
     @property
@@ -120,7 +119,6 @@ class Leases:
                 return
 
     async def release(self) -> None:
-        """Give up the own lease."""
         await self.remove(self._own)
 
     async def others(self) -> list[Lease]:

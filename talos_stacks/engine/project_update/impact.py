@@ -24,7 +24,6 @@ class UpdateImpact:
     """The effect of an update on all stacks."""
 
     differences: list[NodeDifference] = field(default_factory=list)
-    """The nodes whose machine config changes."""
     possible: list[str] = field(default_factory=list)
     """Changes that cannot be shown, because the earlier machine config cannot be rendered."""
     conflicts: list[str] = field(default_factory=list)

@@ -74,7 +74,6 @@ class UpdatePlan:
 
     @property
     def is_empty(self) -> bool:
-        """Whether there is nothing to do."""
         return not self.files and self.environment is EnvironmentAction.KEEP
 
 

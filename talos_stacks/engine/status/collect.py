@@ -94,7 +94,6 @@ class ClusterObservation:
     kubernetes: Mapping[str, KubernetesNode] | None
     """The Kubernetes Nodes, by node name. None if they could not be listed."""
     kubernetes_error: str = ""
-    """Why the Nodes could not be listed."""
     foreign: frozenset[str] = frozenset()
     """The names of Nodes that do not run Talos."""
     open_ports: OpenPorts = field(default_factory=OpenPorts)
@@ -115,7 +114,6 @@ class ClusterObservation:
 
     @property
     def is_unreachable(self) -> bool:
-        """Whether no node has responded."""
         return all(report.unknown and not report.maintenance for report in self.machines.values())
 
 

@@ -84,7 +84,6 @@ class DesiredState:
 
     @property
     def secrets(self) -> Mapping[str, str]:
-        """The decrypted secrets in the stack's config."""
         return self.state.config if self.state else {}
 
     def config_state(self, node: Node, report: NodeReport) -> str | None:
@@ -109,7 +108,6 @@ class DesiredState:
 
     @property
     def retiring_nodes(self) -> list[str]:
-        """The nodes in the state that are retiring."""
         retiring = {node.name for node in self.topology.retiring}
         return [name for name in self._deployed if name in retiring]
 
@@ -128,7 +126,6 @@ class DesiredState:
 
     @property
     def unlisted_nodes(self) -> list[str]:
-        """The nodes in the state that are not in the stack file."""
         named = {node.name for node in self.topology.nodes}
         return [name for name in self._deployed if name not in named]
 

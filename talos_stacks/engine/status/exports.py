@@ -23,7 +23,6 @@ class Export:
     resources: backend.Resources = field(default=(), repr=False)
     error: str = ""
     is_missing: bool = False
-    """Whether the backend has no such stack."""
 
     def result(self) -> backend.Resources:
         """Return the resources. Raises CliError."""

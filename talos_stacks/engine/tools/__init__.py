@@ -64,7 +64,6 @@ class Tool:
         return match.group(1)
 
     def pinned_checksums(self) -> dict[str, str]:
-        """Return the SHA-256 of each pinned archive."""
         return sources.read_pins(self.folder)
 
 
@@ -200,7 +199,6 @@ def _build_path(tool: Tool) -> Path:
 
 
 def cache_folder() -> Path:
-    """Return the user's cache folder for tools."""
     return user_cache() / "tools"
 
 
@@ -222,7 +220,6 @@ def version_problem(tool: Tool, program: Path) -> str:
 
 
 def format_version(version: Sequence[int]) -> str:
-    """Format a version as ``1.2.3``."""
     return ".".join(map(str, version))
 
 

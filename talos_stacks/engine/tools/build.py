@@ -115,9 +115,7 @@ class BuildPlan:
     """The folder with go.mod and go.sum."""
     package: str
     program: Path
-    """The path of the resulting binary."""
     linker_flags: str
-    """Linker flags, if any."""
     build_time: str
     """The approximate build time on two cores, as text, for when Go does not list the packages."""
     reason: str

@@ -90,7 +90,6 @@ class DownloadPlan:
     release: Release
     version: str
     archive: str
-    """The archive's file name."""
     pins: Mapping[str, str]
     """The SHA-256 of the archives that talos-stacks pins."""
     host: str

@@ -111,7 +111,6 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
             program.kill()
 
     def GetPluginInfo(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Report no version."""
         return plugin_pb2.PluginInfo()
 
     def About(self, request: Any, context: Any) -> Any:  # noqa: N802
@@ -142,7 +141,6 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
                 context.abort(grpc.StatusCode.UNKNOWN, f"{step}: {problem}")
 
     def RuntimeOptionsPrompts(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Return no prompts."""
         return language_pb2.RuntimeOptionsResponse()
 
 
@@ -232,7 +230,6 @@ def watch_parent(parent: int, engine: str, stop: Callable[[], None]) -> None:
 
 
 def is_reachable(address: str) -> bool:
-    """Return whether anything listens at HOST:PORT."""
     host, _, port = address.rpartition(":")
     try:
         socket.create_connection((host, int(port)), timeout=5).close()

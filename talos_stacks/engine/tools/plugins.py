@@ -59,7 +59,6 @@ class Plugin:
         return {platform: f"{prefix}-{platform}.tar.gz" for platform in sources.PLATFORMS}
 
     def url(self, host: str, archive: str) -> str:
-        """Return the URL of one of its archives."""
         return sources.asset_url(host, self.repository, self.version, archive)
 
     def published_checksum(self, host: str, archive: str) -> str:
@@ -81,7 +80,6 @@ PLUGINS = (
 
 
 def plugin_cache() -> Path:
-    """Return the folder with Pulumi's installed plugins."""
     return Path(os.environ.get("PULUMI_HOME") or Path.home() / ".pulumi") / "plugins"
 
 

@@ -13,7 +13,6 @@ from talos_stacks.project import find_project
 
 
 def scripts_folder() -> Path:
-    """Return the folder with the commands of this virtual environment."""
     return Path(sysconfig.get_path("scripts"))
 
 

@@ -36,12 +36,10 @@ class Release:
     """Patterns for the files to keep from the archive's top folder."""
 
     def archives(self, version: str) -> Mapping[str, str]:
-        """Return the name of the archive for each platform."""
         names = (self.archive_name.format(version=version, platform=suffix) for suffix in self.suffixes)
         return dict(zip(PLATFORMS, names, strict=True))
 
     def url(self, host: str, version: str, name: str) -> str:
-        """Return the URL of one of the release's files."""
         return asset_url(host, self.repository, version, name.format(version=version))
 
     def page(self, version: str) -> str:
@@ -50,7 +48,6 @@ class Release:
 
 
 def current_platform() -> str:
-    """Return this machine's platform in the form of PLATFORMS."""
     machine = platform.machine().lower()
     return f"{platform.system().lower()}-{_ARCHITECTURES.get(machine, machine)}"
 
@@ -66,7 +63,6 @@ def format_checksums(checksums: Mapping[str, str]) -> str:
 
 
 def read_pins(folder: Path) -> dict[str, str]:
-    """Return the SHA-256 of each archive that is pinned in a folder."""
     path = folder / PINNED_CHECKSUMS
     return parse_checksums(path.read_text(encoding="utf-8")) if path.exists() else {}
 

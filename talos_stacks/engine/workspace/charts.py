@@ -40,7 +40,6 @@ class Charts:
     warnings: list[Finding] = field(default_factory=list)
 
     def path_of(self, name: str) -> Path:
-        """Return the path of a chart's rendered file."""
         return self.file.patches / chart_path(self.topology, name)
 
     def outdated(self) -> list[str]:

@@ -79,7 +79,6 @@ def cross_stack_warnings(plans: Mapping[str, Plan | None], root: Path) -> Iterat
 
 
 def valid_topologies(folder: Path) -> dict[str, Topology]:
-    """Return the topology of each stack that has a valid one, by stack name."""
     topologies = {}
     for name in stack_names(folder):
         with suppress(CliError, StackFileError, TopologyError):

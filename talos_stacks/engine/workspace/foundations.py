@@ -15,7 +15,6 @@ from talos_stacks.topology.platforms.scaleway.foundation import (
 
 
 def foundation_findings(file: StackFile) -> tuple[tuple[Finding, ...], list[Finding]]:
-    """Return the errors and the warnings of a stack file's foundation, if it has one."""
     try:
         if "foundation" in file.config:
             return (), foundation_warnings(load_foundation(file.config["foundation"]))

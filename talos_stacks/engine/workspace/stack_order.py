@@ -47,7 +47,6 @@ class ProjectStack:
 
     @classmethod
     def read(cls, name: str, folder: Path) -> "ProjectStack":
-        """Read and validate a stack file."""
         try:
             file = read(name, folder)
             read_foundation(file)
@@ -135,7 +134,6 @@ class StackOrder:
         return [*dict.fromkeys(stack.error for stack in self.stacks.values() if stack.error), *self.order_errors()]
 
     def _paths(self, name: str) -> dict[str, tuple[str, ...]]:
-        """Return each predecessor of a stack, with the shortest chain of stacks that leads to it."""
         paths: dict[str, tuple[str, ...]] = {}
         queue = [name]
         for current in queue:

@@ -277,7 +277,6 @@ def _flag_value(value: object) -> str:
 
 
 def longhorn_managers(existing: SourceCluster) -> Iterator[Object]:
-    """Yield Longhorn's DaemonSet, if the cluster has it."""
     return (item for item in existing.all("DaemonSet") if get(item.value, "metadata", "name") == "longhorn-manager")
 
 

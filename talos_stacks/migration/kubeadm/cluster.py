@@ -34,7 +34,6 @@ _DROPPED_FIELDS = {
 
 
 def convert_cluster(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
-    """Convert the cluster-wide settings that have a key in the stack file."""
     config = existing.configuration
     out.stack["versions"] = {
         "talos": str(talos),
@@ -157,7 +156,6 @@ def _endpoint_hint(existing: SourceCluster) -> str:
 
 
 def _api_server_port(existing: SourceCluster) -> str:
-    """Return the port that the API servers listen on."""
     addresses = (pod.address.rpartition(":")[2] for pod in existing.pods)
     return next(filter(None, addresses), str(_bind_port(existing) or _PORT))
 

@@ -124,7 +124,6 @@ class ClusterConfiguration:
         return self.certificates == "/etc/kubernetes/ssl"
 
     def location(self, *path: str | int) -> Location:
-        """Return the location of a value in the input."""
         return self._document.location(*path)
 
     def text(self, *path: str) -> str:
@@ -136,7 +135,6 @@ class ClusterConfiguration:
         return self.value(*path) not in (None, "", [], {})
 
     def value(self, *path: str | int) -> Any:
-        """Return the value at a path, or None if it is unset."""
         return get(self._document.value, *path)
 
     def _get(self, kind: type[T], *path: str) -> T:

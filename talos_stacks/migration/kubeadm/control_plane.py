@@ -48,7 +48,6 @@ _STACKING_HINT = (
 
 
 def convert_api_server(existing: SourceCluster, talos: Version, out: ConversionBuilder) -> None:
-    """Convert the API server's flags, volumes and environment variables."""
     running = existing.effective_settings("apiServer", out)
     arguments = running.arguments
     special: FlagHandlers = {
@@ -234,7 +233,6 @@ def _convert_scheduler_config(existing: SourceCluster, argument: Argument, out: 
 
 
 def reject_external_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:
-    """Reject an external etcd in the ClusterConfiguration."""
     config = existing.configuration
     if config.external_etcd:
         message = "is an external etcd, but Talos can join only a stacked etcd"

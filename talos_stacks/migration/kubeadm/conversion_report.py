@@ -24,7 +24,6 @@ _WAIVE_FLAG = Location(file="--waive")
 
 
 def node_patch(node: str) -> str:
-    """Return the name of a node's patch."""
     return f"node/{node}/71-{{}}-kubeadm"
 
 
@@ -37,7 +36,6 @@ class ReportLine:
     description: str
 
     def __str__(self) -> str:
-        """Return one line that starts with the location."""
         return f"{self.location}{f' = {self.value}' if self.value else ''}: {self.description}"
 
 
@@ -49,7 +47,6 @@ class Waived:
     reason: str
 
     def __str__(self) -> str:
-        """Return one line that ends with the reason."""
         return f"{replace(self.finding, hint='waived')}: {self.reason}"
 
 

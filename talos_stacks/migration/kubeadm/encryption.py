@@ -86,7 +86,6 @@ class _PlaintextEntry(Entry):
 
 
 def read_entries(document: Mapping[str, Any]) -> list[Entry]:
-    """Return the entries of an EncryptionConfiguration."""
     return [
         Entry(tuple(item.get("resources") or ()), tuple(_keys(item["providers"])) or (_PLAINTEXT,))
         for item in document["resources"]

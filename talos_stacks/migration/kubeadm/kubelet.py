@@ -66,7 +66,6 @@ _UNREAD = (
 
 
 def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
-    """Convert custom kubelet settings to ``machine.kubelet``."""
     _convert_extra_args(existing, out)
     document = _configuration(existing, out)
     _convert_seccomp(existing, document, out)

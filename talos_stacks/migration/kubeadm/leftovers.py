@@ -74,19 +74,16 @@ class Leftovers:
 
     @cached_property
     def uses_kubeadm_token(self) -> bool:
-        """Whether nodes join with a token in kubeadm's group."""
         return any(
             TOKEN_GROUPS[0] in _token_fields(secret).get("auth-extra-groups", "") for secret in self._join_tokens
         )
 
     @property
     def has_token(self) -> bool:
-        """Whether the token that nodes join with exists."""
         return bool(self._join_tokens)
 
     @property
     def has_kube_proxy(self) -> bool:
-        """Whether the DaemonSet kube-proxy exists."""
         return any(_name(item) == "kube-proxy" for item in self.lists[PROXY])
 
     @property

@@ -130,7 +130,6 @@ def _info(node: Object, key: str) -> str:
 
 
 def address_of(node: Object) -> str:
-    """Return a Node's internal IPv4 address, or "" if it has none."""
     addresses = (node.value.get("status") or {}).get("addresses") or ()
     internal = (str(entry["address"]) for entry in addresses if entry.get("type") == "InternalIP")
     try:
@@ -141,12 +140,10 @@ def address_of(node: Object) -> str:
 
 
 def labels_of(node: Object) -> Mapping[str, str]:
-    """Return a Node's labels."""
     return node.value["metadata"].get("labels") or {}
 
 
 def is_control_plane(node: Object) -> bool:
-    """Return whether a Node has the control plane label."""
     return _CONTROL_PLANE in labels_of(node)
 
 

@@ -68,7 +68,6 @@ class Object:
         return str(self.value.get("kind") or "")
 
     def location(self, *path: str | int) -> Location:
-        """Return the location of a value in the input."""
         return Location(file=self.file, path=path)
 
     def require(self, shape: Shape) -> None:
@@ -137,7 +136,6 @@ def served_certificate(address: str, certificate: str) -> Object:
 
 
 def security_group(group: Mapping[str, Any]) -> Object:
-    """Wrap Neutron's description of a security group."""
     return Object("OpenStack", {**group, "kind": SECURITY_GROUP})
 
 

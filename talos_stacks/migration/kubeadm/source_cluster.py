@@ -63,7 +63,6 @@ class SourceCluster:
         return CiliumSettings.first_in(item.value for item in self.all("ConfigMap"))
 
     def effective_settings(self, section: str, out: ConversionBuilder) -> EffectiveSettings:
-        """Return a component's effective settings."""
         return effective_settings(section, self.configuration, self.pods, out)
 
     def arguments(self, section: str) -> Mapping[str, tuple[Argument, ...]]:

@@ -44,7 +44,6 @@ class StaticPod:
     """The API server's advertise address and port. Empty for other components."""
 
     def location(self, *path: str) -> Location:
-        """Return the location of a value in the input."""
         return Location(file=self.file, path=path)
 
 
@@ -210,7 +209,6 @@ MACHINE_ADDRESS = re.compile(r"(?<=://)(?!127\.|0\.0\.0\.0|\[::1?\])([0-9.]+|\[[
 
 
 def default_arguments(section: str, config: ClusterConfiguration) -> dict[str, tuple[str, ...]]:
-    """Return kubeadm's default flags for a component, by name."""
     values = {
         "pki": config.certificates,
         "domain": config.dns_domain,

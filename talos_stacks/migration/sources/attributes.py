@@ -82,5 +82,4 @@ def volumes_blank(ids: Iterable[str]) -> Blank | None:
 
 
 def without_none(values: Attributes) -> dict[str, Any]:
-    """Return the values that are not None."""
     return {key: value for key, value in values.items() if value is not None}

@@ -66,7 +66,6 @@ class VmSettings:
         self._descriptions: list[str] = []
 
     def blocks(self, name: str) -> Sequence[Attributes]:
-        """Return the nested blocks with a name."""
         return self.attributes.get(name) or ()
 
     def take(self, *path: str | int) -> Any:
@@ -106,7 +105,6 @@ class VmSettings:
 
 
 def _leaves(value: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:
-    """Yield each attribute with its path. A list of plain values is one attribute."""
     if isinstance(value, Mapping):
         for key, item in value.items():
             yield from _leaves(item, (*path, key))

@@ -208,7 +208,6 @@ class SourceFile:
 
 
 def is_encrypted(text: str) -> bool:
-    """Return whether SOPS has encrypted a file."""
     return bool(_SOPS_MAC.search(text))
 
 

@@ -52,7 +52,6 @@ _REFERENCE = re.compile(r"\$(?:\$|(?P<bare>\w+)|\{(?P<name>\w+)(?:(?P<operator>:
 
 
 def parse_variables(text: str) -> dict[str, str]:
-    """Return the variables in a talenv file."""
     variables: dict[str, str] = {}
 
     def expand(match: re.Match[str]) -> str:
@@ -73,7 +72,6 @@ def parse_variables(text: str) -> dict[str, str]:
 
 
 def names_in(text: str) -> set[str]:
-    """Return the variables that a text refers to."""
     names = set()
     for match in _REFERENCE.finditer(text):
         names |= {match["bare"] or match["name"], *names_in(match["other"] or "")}
@@ -217,7 +215,6 @@ def _pasted_into_yaml(value: str) -> list[str]:
 
 
 def _files_in(config: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the files whose content talhelper includes."""
     for path, value in leaves(config):
         if isinstance(value, str) and ("extraManifests" in path or (value[:1] == "@" and _KEYS_WITH_FILES & {*path})):
             yield value.removeprefix("@").strip()

@@ -21,7 +21,6 @@ from talos_stacks.machinery.yaml.emit import dump
 DELETE = {"$patch": "delete"}
 _IDENTITY_KEYS = ("apiVersion", "kind", "name")
 DISKS = frozenset({("machine", "install", "disk"), ("machine", "install", "diskSelector")})
-"""The install disk fields."""
 REPLACED_MAPS = frozenset({("cluster", "apiServer", "auditPolicy")})
 """Maps that a patch replaces rather than merges."""
 _SPLIT_KINDS = (

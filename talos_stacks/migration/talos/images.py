@@ -72,7 +72,6 @@ def images_in(schematics: Any) -> Iterator[dict[str, Any]]:
 
 
 def by_schematic_id(image: Mapping[str, Any]) -> dict[str, Any]:
-    """Return an image that names its schematic by ID instead of listing its contents."""
     others = {key: value for key, value in image.items() if key not in _CONTENT_KEYS}
     return {"schematicId": Schematic.of(Image.model_validate(image)).id, **others}
 
@@ -148,7 +147,6 @@ def _has_tpm_key(machine: Machine) -> bool:
 
 
 def name_images(cluster: dict[str, Any]) -> None:
-    """Rename the images of a stack file's ``cluster``, also in its nodes."""
     images, nodes = cluster.get("images", {}), cluster["nodes"]
     names = {DEFAULT_IMAGE: DEFAULT_IMAGE}
     for old, image in images.items():

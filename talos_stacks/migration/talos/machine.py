@@ -168,7 +168,6 @@ class Machine:
 
     @property
     def gateways(self) -> list[str]:
-        """The IPv4 default gateways."""
         return [gateway for link in self._links for gateway in link.gateways if _IPV4.fullmatch(gateway)]
 
     @property
@@ -186,12 +185,10 @@ class Machine:
 
     @property
     def cluster(self) -> str:
-        """The cluster name."""
         return self.configuration.cluster_name
 
     @property
     def is_control_plane(self) -> bool:
-        """Whether the node runs etcd and the Kubernetes API server."""
         return self.configuration.machine_type == "controlplane"
 
     @property

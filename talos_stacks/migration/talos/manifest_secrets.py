@@ -50,7 +50,6 @@ def find_secret_spans(text: str, known: KnownSecrets) -> list[SecretSpan] | None
 
 
 def with_references(text: str, spans: Sequence[SecretSpan], references: Sequence[str]) -> str:
-    """Return a text with one of the references in place of each span."""
     pieces: list[str] = []
     position = 0
     for span, reference in zip(spans, references, strict=True):

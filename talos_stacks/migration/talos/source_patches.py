@@ -67,7 +67,6 @@ def _comments_in(text: str, roots: list[Span], document: int) -> dict[Path, Comm
 
 
 def is_disabled_setting(comment: str) -> bool:
-    """Return whether a comment is a line of YAML that is commented out."""
     return bool(_DISABLED.fullmatch(comment)) and not comment.lstrip("# ")[0].isupper()
 
 
@@ -200,7 +199,6 @@ def source_of(setting: PatchSetting, patches: Iterable[SourcePatch]) -> SourceDo
 
 
 def scalar_text(span: Span) -> str:
-    """Return the text of a scalar."""
     return str(getattr(span.event, "value", _ANY))  # an alias has no value of its own
 
 

@@ -33,7 +33,6 @@ UNKNOWN_DISK = Blank(
     "the serial, wwid or busPath of the Talos system disk, from `talosctl get disks`",
     {"path": "/dev/disk/by-id/fill-in"},
 )
-"""The blank for a config without an install disk."""
 _COMPARISON = re.compile(r'disk\.(serial|wwid|uuid|bus_path|dev_path|model) == "([^"\\*]+)"')
 """A comparison with a value that has no asterisk, which would be a wildcard in the stack file."""
 _SYMLINK = re.compile(r'"([^"\\]+)" in disk\.symlinks')
@@ -158,7 +157,6 @@ def _gateway(machines: Sequence[Machine], subnets: Iterable[IPv4Network]) -> str
 
 
 def _gateway_of_vms(machines: Sequence[Machine]) -> str | None:
-    """Return the most common gateway of the adopted VMs."""
     gateways = Counter(machine.virtual.gateway for machine in machines if machine.virtual and machine.virtual.gateway)
     return str(gateways.most_common(1)[0][0]) if gateways else None
 

@@ -47,7 +47,6 @@ class Scope:
 
     @property
     def is_whole_folder(self) -> bool:
-        """Whether every node of the folder gets the patch."""
         return self == Scope(self.folder)
 
     @property
@@ -114,7 +113,6 @@ class Placed:
 
     @property
     def source(self) -> SourceDocument | None:
-        """The first of its sources."""
         return next(filter(None, self.sources), None)
 
 

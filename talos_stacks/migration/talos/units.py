@@ -43,7 +43,6 @@ class Unit:
 
     @property
     def is_link(self) -> bool:
-        """Whether the unit configures a link."""
         first = self.settings[0]
         return kind_of(first.title) in LINK_KINDS or (first.title, first.path) == (MAIN, INTERFACES)
 
@@ -58,7 +57,6 @@ class Share:
 
 
 def units_of(change: Difference) -> dict[Key, Unit]:
-    """Return the units of a node's patches."""
     removed: dict[Key, list[PatchSetting]] = {}
     added: dict[Key, list[PatchSetting]] = {}
     deletions = settings_in(change.removed)

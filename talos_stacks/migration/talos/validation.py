@@ -38,7 +38,6 @@ def blanks_in(cluster: Any) -> dict[str, Blank]:
 
 
 def with_placeholders(value: Any) -> Any:
-    """Return a copy with each blank replaced by its placeholder."""
     if isinstance(value, dict):
         return {key: with_placeholders(item) for key, item in value.items()}
     if isinstance(value, list):

@@ -38,7 +38,6 @@ class KubernetesResource(Resource):
     failures = staticmethod(kubernetes_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Compare the version and the images with the state."""
         return difference(kubernetes_spec.changed(state, inputs))
 
     async def create(self, inputs: Values, call: Call) -> Values:
@@ -46,7 +45,6 @@ class KubernetesResource(Resource):
         return await self._upgrade(inputs, call, adopt=True)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Upgrade the nodes, or resume their upgrade."""
         return await self._upgrade(inputs, call, adopt=False)
 
     async def read(self, state: Values, call: Call) -> Values:
@@ -72,7 +70,6 @@ _DIFF_KINDS = {
 
 
 def diff_by_path(changes: dict[str, str]) -> DiffResponse:
-    """Return the diff for these property paths and their kinds of change."""
     kinds = {path: PropertyDiff(_DIFF_KINDS[change], input_diff=False) for path, change in changes.items()}
     diffs = list(dict.fromkeys(path.partition("[")[0] for path in changes))
     return DiffResponse(changes=bool(changes), diffs=diffs, detailed_diff=kinds)
@@ -87,7 +84,6 @@ class ManifestsResource(Resource):
     failures = staticmethod(manifests_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Report each changed manifest, and any stored drift."""
         return diff_by_path(manifests_spec.changed(state, inputs))
 
     async def create(self, inputs: Values, call: Call) -> Values:
@@ -121,11 +117,9 @@ class ManifestSecretsResource(Resource):
     failures = staticmethod(manifests_spec.secrets_failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Report each changed Secret, and any stored drift."""
         return diff_by_path(manifests_spec.changed_entries(state, inputs, "secrets"))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Write the Secrets."""
         from talos_stacks.lifecycle.manifests.run import write_secrets
 
         return {"drift": await write_secrets(Secrets.of(inputs), call.credentials, call.report) or None}
@@ -151,7 +145,6 @@ class BootstrapManifestsResource(Resource):
         return diff_by_path(diffs)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Create the objects if the cluster is new."""
         from talos_stacks.lifecycle.manifests.run import create_bootstrap_objects
 
         manifests = BootstrapManifests.of(inputs)
@@ -169,7 +162,6 @@ class TalosAccessResource(Resource):
     failures = staticmethod(talos_access_spec.failures)
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Report changed groups and nodes, and any stored drift."""
         return difference(talos_access_spec.changed(state, inputs))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
@@ -188,7 +180,6 @@ class TalosAccessResource(Resource):
         return {} if drift is None else {"drift": drift or None}
 
     async def delete(self, state: Values, call: Call) -> None:
-        """Delete the objects."""
         from talos_stacks.lifecycle.talos_access.run import revoke
 
         await revoke(TalosAccess.of(state), call.credentials, call.report)
@@ -210,7 +201,6 @@ class RotatedSecretsResource(Resource):
         return rotation_spec.existing_secrets(state, inputs)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Generate a CA or a token for each new rotation."""
         from talos_stacks.lifecycle.rotation.steps import generate_secrets
 
         return generate_secrets(state, inputs)
@@ -224,7 +214,6 @@ class RotationResource(Resource):
         return difference(rotation_spec.changed(state, inputs))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Run the remaining steps of the rotation."""
         from talos_stacks.lifecycle.rotation.ca import rotate
         from talos_stacks.lifecycle.rotation.steps import CaHistory
 
@@ -273,16 +262,13 @@ class PasswordResource(Resource):
     failures = staticmethod(partial(check_inputs, kinds={"version": int}, resource="Password"))
 
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
-        """Report a change if the version differs."""
         return difference(["version"] if state.get("version") != inputs.get("version") else [])
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Generate a new password."""
         return {"value": new_password()}
 
 
 def new_password() -> str:
-    """Return a random password with a character of each class."""
     rest = string.ascii_letters + string.digits
     characters = [secrets.choice(alphabet) for alphabet in (*_SETS, *[rest] * (_LENGTH - len(_SETS)))]
     secrets.SystemRandom().shuffle(characters)
@@ -305,7 +291,6 @@ class ImageFileResource(Resource):
         return {"checksum": await upload(ImageFile.of(inputs), call.keys, call.report)}
 
     async def delete(self, state: Values, call: Call) -> None:
-        """Delete the image from the bucket."""
         from talos_stacks.lifecycle.images.upload import remove
 
         await remove(ImageFile.of(state), call.keys)

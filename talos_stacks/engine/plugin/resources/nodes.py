@@ -156,7 +156,6 @@ class ReleaseResource(Resource):
         return await self._upgrade(inputs, call, adopt=True)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        """Upgrade the node, or resume its upgrade."""
         return await self._upgrade(inputs, call, adopt=False)
 
     async def read(self, state: Values, call: Call) -> Values:
@@ -204,7 +203,6 @@ class DepartureResource(Resource):
         return difference([BACK] if state.get(BACK) else [], PropertyDiffKind.UPDATE_REPLACE)
 
     async def create(self, inputs: Values, call: Call) -> Values:
-        """Remove the machine, or resume its removal."""
         from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 
         removal = replace(KubeadmRemoval.of(inputs), health_checks=call.health_checks)

@@ -39,13 +39,11 @@ class MigrationTarget:
     opens_only_cilium_ports: bool | None = None
     """Whether the firewall opens only Cilium's CNI ports. None if there is no stack yet."""
     topology: Topology | None = None
-    """The stack's topology, if there is one."""
     configs: Mapping[str, Configuration] = field(default_factory=dict, repr=False)
     """The machine configs of the stack's control plane nodes, by name. Only an update has them."""
 
     @classmethod
     def of(cls, topology: Topology, now: datetime, token: str = "") -> "MigrationTarget":
-        """Return the target that a stack describes."""
         has_firewall = topology.firewall is not None or topology.platform.has_security_groups
         newest = max(map(topology.talos_of, topology.controlplanes))
         return cls(newest, now, token, has_firewall and topology.network.cni_ports is None, topology)
@@ -77,7 +75,6 @@ class Workload:
 
     @property
     def containers(self) -> Iterator[Mapping[str, Any]]:
-        """The init containers and containers."""
         for key in ("initContainers", "containers"):
             yield from self.pod.get(key) or ()
 
@@ -150,7 +147,6 @@ def name_of(item: Object) -> str:
 
 
 def location_of(item: Object, *path: str | int) -> Location:
-    """Return an object's location: its file, if it has one, and its kind and name."""
     is_from_the_api = "uid" in (item.value.get("metadata") or {})
     return Location(file="" if is_from_the_api else item.file, path=(f"{item.kind}/{name_of(item)}", *path))
 

@@ -53,8 +53,6 @@ _CUSTOM = "custom content"
 
 @dataclass(frozen=True)
 class _Certificate:
-    """The SANs of a certificate, and its location in the input."""
-
     location: Location
     names: frozenset[str]
 
@@ -103,7 +101,6 @@ def _provided_certificates(cluster: PreflightCluster) -> list[_Certificate]:
 
 
 def _parse_certificates(texts: Iterable[tuple[Location, str]]) -> Iterator[_Certificate]:
-    """Yield the API server certificates among these PEM texts."""
     for location, text in texts:
         try:
             parsed = x509.load_pem_x509_certificate(text.encode())

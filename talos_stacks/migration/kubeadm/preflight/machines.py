@@ -31,7 +31,6 @@ _NO_STACK_HINT = (
 
 
 def check_nodes(cluster: PreflightCluster) -> Iterator[Finding]:
-    """Report a missing Node list and unreachable Nodes."""
     if not cluster.has_kind("Node"):
         hint = "pass the output of `kubectl get node -o yaml`, or --kubeconfig"
         yield unknown(INPUT, "no Nodes were provided, so there may be more control plane nodes", hint)
@@ -114,7 +113,6 @@ def _inbound_probes(cluster: PreflightCluster, machine: InspectedMachine) -> Ite
 
 
 def _probe_results(evidence: Object) -> dict[str, dict[str, str]]:
-    """Return the probe results by address and port."""
     by_address: dict[str, dict[str, str]] = {}
     for target, answer in (evidence.value.get("reaches") or {}).items():
         address, _, port = str(target).rpartition(":")
@@ -139,7 +137,6 @@ def check_cluster_api(cluster: PreflightCluster) -> Iterator[Finding]:
 
 
 def check_tokens(cluster: PreflightCluster) -> Iterator[Finding]:
-    """Check that at least one bootstrap token is usable."""
     secrets = [secret for secret in cluster.all("Secret") if secret.value.get("type") == BOOTSTRAP_TYPE]
     if not secrets and not cluster.all("SecretList"):
         yield unknown(INPUT, "no bootstrap token was provided", "use --kubeconfig, with permission to read Secrets")

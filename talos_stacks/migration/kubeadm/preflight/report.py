@@ -21,7 +21,6 @@ def unknown(location: Location, message: str, hint: str, about: str = "") -> Fin
 
 
 def warning(location: Location, message: str, hint: str, about: str = "") -> Finding:
-    """Return a warning."""
     return Finding(location, message, hint, severity=Severity.WARNING, subject=about)
 
 
@@ -33,7 +32,6 @@ class Report:
     waived: tuple[Waived, ...]
 
     def with_severity(self, severity: Severity) -> tuple[Finding, ...]:
-        """Return the findings of one severity."""
         return tuple(finding for finding in self.findings if finding.severity is severity)
 
     @property

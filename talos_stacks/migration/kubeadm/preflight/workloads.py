@@ -206,7 +206,6 @@ def _check_written_paths(workload: Workload) -> Iterator[Finding]:
 
 
 def _host_paths(workload: Workload) -> Iterator[tuple[str, str]]:
-    """Yield the name and the path of each hostPath volume."""
     for volume in workload.pod.get("volumes") or ():
         host_path: Mapping[str, Any] = volume.get("hostPath") or {}
         if host_path.get("path"):
@@ -236,7 +235,6 @@ def check_cloud_provider(cluster: PreflightCluster) -> Iterator[Finding]:
 
 
 def check_cinder(cluster: PreflightCluster) -> Iterator[Finding]:
-    """Warn about the Cinder CSI driver's requirements."""
     for driver in cluster.all("CSIDriver"):
         if name_of(driver) == _CINDER:
             message = "finds the server to attach a volume to by the Node's name or by metadata"
