@@ -86,6 +86,7 @@ SCENARIOS = {
         "rotate-token --yes",
         "etcd key",
         "recover",
+        "pulumi stack ls",
         "preview --plans .",
         "up --plans . --yes",
         "destroy --stack lab --yes",

@@ -93,7 +93,7 @@ def use_fake_pulumi(output: Path, folder: Path, monkeypatch: pytest.MonkeyPatch)
     script = folder / "pulumi"
     script.write_text(f"#!/bin/sh\n{fake_report(folder)}\ncat {output}\n")
     script.chmod(0o755)
-    for module in ("cli.commands.preview.changes", "engine.backend"):
+    for module in ("cli.commands.preview.changes", "engine.backend", "engine.stack_state"):
         monkeypatch.setattr(f"talos_stacks.{module}.pulumi_executable", lambda: script)
 
 

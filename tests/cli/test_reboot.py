@@ -132,7 +132,7 @@ def test_lock_of_a_killed_command_is_removed_but_not_that_of_a_killed_update(run
 
 def test_recover_removes_our_cordon(run, memory, monkeypatch):
     monkeypatch.setattr("os.environ", dict(os.environ))
-    monkeypatch.setattr("talos_stacks.engine.recovery", lambda *_, **__: [])
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover", lambda *_, **__: [])
     memory.kubernetes.cordon("w1", CORDON)
     code, out, err = run("recover")
     assert code == 0 and "w1: removed the cordon" in out, err

@@ -126,7 +126,7 @@ def test_retry_after_a_dead_lock_keeps_to_the_previewed_files(
     holder = f"created by {current_user().name}@{socket.gethostname()} (pid {os.getpid() + 1}) at noon"
     updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s).\n  {holder}"))
     monkeypatch.setattr("talos_stacks.engine.lock_holders.command_line", lambda _: "")
-    monkeypatch.setattr("talos_stacks.engine.recovery", recover)
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover", recover)
     code, _, err = run("up", "--yes")
     assert (code, len(updates.options)) == (1, 1) and "changed: patches/all/80-new.yaml" in err
 
@@ -289,7 +289,7 @@ def test_lock_that_only_pulumi_can_read_is_removed_only_if_its_holder_is_dead(
     holder = f"created by {current_user().name}@{host or socket.gethostname()} (pid {os.getpid() + 1}) at noon"
     updates.results.append(UpdateResult(1, f"the stack is currently locked by 1 lock(s). `pulumi cancel`\n  {holder}"))
     monkeypatch.setattr("talos_stacks.engine.lock_holders.command_line", lambda _: command)
-    monkeypatch.setattr("talos_stacks.engine.recovery", lambda *_, **__: ["lock removed"])
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover", lambda *_, **__: ["lock removed"])
     code, out, err = run("up", "--yes")
     assert (code, len(updates.options), "lock removed" in out) == ((1, 1, False) if error else (0, 2, True))
     assert error in err and "cancel" not in out + err
@@ -304,7 +304,7 @@ def test_lock_file_decides_over_the_holder_in_the_error(
     module = "talos_stacks.engine.lock_holders"
     monkeypatch.setattr(f"{module}.command_line", lambda _: "")
     monkeypatch.setattr(f"{module}.current_holders", lambda _: unknown if updates.options else [])
-    monkeypatch.setattr("talos_stacks.engine.recovery", lambda *_, **__: [])
+    monkeypatch.setattr("talos_stacks.engine.recovery.recover", lambda *_, **__: [])
     code, _, err = run("up", "--yes")
     assert (code, len(updates.options)) == (1, 1) and "an update in a container" in err
 

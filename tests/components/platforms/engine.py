@@ -26,7 +26,7 @@ from tests.components.platforms.plugin import LocalPlugin, StepError
 from tests.components.platforms.sites import Site
 from tests.state_entries import resource_kind, resource_name
 
-_GUARDS = ("machine_plan", "direct", "erasures", "imports", "obstacles", "reboots", "replacements")
+_GUARDS = ("guards", "hooks", "imports", "machine_plan")
 
 Resource = dict[str, Any]
 """A resource in the format of Pulumi's state."""

@@ -29,7 +29,7 @@ PATHS = pytest.mark.parametrize("has_csi_disk", [False, True], ids=["provider", 
 
 @pytest.fixture(autouse=True)
 def warnings(monkeypatch):
-    for module in ("drives", "observations", "power"):
+    for module in ("disks", "observations"):
         monkeypatch.setattr(f"talos_stacks.components.nodes.proxmox.{module}.POLL_INTERVAL", 0)
     logged = []
     monkeypatch.setattr("pulumi.log.warn", logged.append)
