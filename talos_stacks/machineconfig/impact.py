@@ -65,7 +65,6 @@ class Effect:
 
     @property
     def subject(self) -> str:
-        """What changes, as messages show it."""
         return f"{self.location} {self.event}".rstrip() if self.location else FORMAT
 
     @property

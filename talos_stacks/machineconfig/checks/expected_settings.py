@@ -41,7 +41,6 @@ class Form:
     """What the value at the path must contain, or a predicate for it."""
 
     def is_in(self, config: Configuration) -> bool:
-        """Return whether the config has this form."""
         if self.document == MAIN:
             roots = [config.fields]
         else:
@@ -83,7 +82,6 @@ class Setting:
     """Set if the config must equal the setting, and not only contain it."""
 
     def is_in(self, config: Configuration) -> bool:
-        """Return whether the config has the setting."""
         return any(form.is_in(config) for form in self.forms)
 
 

@@ -1,7 +1,6 @@
 """The defaults of a newer contract that a cluster can decline, and the parts of its config that can stay fields.
 
-The parts of a config that can stay v1alpha1 fields under contract v1.14, because their documents lack a setting.
-
+A part can stay in v1alpha1 fields under contract v1.14 because its documents lack a setting.
 Talos reads each part from its fields if the config has none of the part's documents (v1.14.1, config/container).
 """
 

@@ -11,18 +11,8 @@ from urllib.parse import urlsplit
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
+from talos_stacks.machineconfig.contracts import conversion
 from talos_stacks.machineconfig.contracts.arguments import jwt_authenticators, normalize_masks
-from talos_stacks.machineconfig.contracts.conversion import (
-    ALIAS_KIND,
-    CONTROL_PLANE_ROLE,
-    DEFAULT_DESTINATIONS,
-    HOSTNAME,
-    Move,
-    convert,
-    manifest_name,
-    put_into,
-    without_sources,
-)
 from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
@@ -100,22 +90,22 @@ def _without_behavior(documents: Documents) -> Documents:
 def with_hostname_document(documents: Documents) -> Documents:
     """Move only the hostname. Talos before 1.14 reboots even for a change of a feature that it ignores."""
     main = documents.get(MAIN, {})
-    moves = [Move(HOSTNAME, ())] if get(main, *HOSTNAME) else []
-    return {**documents, MAIN: _pruned(without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
+    moves = [conversion.Move(conversion.HOSTNAME, ())] if get(main, *conversion.HOSTNAME) else []
+    return {**documents, MAIN: _pruned(conversion.without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
 
 
 def in_documents(documents: Documents, stays: Callable[[Path], bool] = lambda _: False) -> Meaning:
     """Return a node's whole config in the newest format, without headers. ``stays`` selects fields that do not move."""
     main = with_implied_fields(documents)
-    moves = [move for move in convert(main, NEWEST_TALOS) if not stays(move.source)]
+    moves = [move for move in conversion.convert(main, NEWEST_TALOS) if not stays(move.source)]
     result = _documents_of(moves)
     for title, values in documents.items():
         own = {key: deep_copy(value) for key, value in values.items() if key not in ("apiVersion", "kind", "name")}
         if kind_of(title) in _MERGED_KINDS:
-            put_into(result.setdefault(title, {}), (), own)
+            conversion.put_into(result.setdefault(title, {}), (), own)
         elif title != MAIN:
             result[title] = own
-    result |= {MAIN: _pruned(without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
+    result |= {MAIN: _pruned(conversion.without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
     for kind in ("KubeNodeConfig", *(() if stays(_HOST_DNS) else ("ResolverConfig",))):
         result.setdefault(kind, {})
     if not _is_control_plane(documents):
@@ -149,7 +139,7 @@ def meaning(documents: Documents) -> Meaning:
 
 
 def _is_link_or_dhcp(title: str) -> bool:
-    return kind_of(title) not in (ALIAS_KIND, "Layer2VIPConfig")
+    return kind_of(title) not in (conversion.ALIAS_KIND, "Layer2VIPConfig")
 
 
 def _is_control_plane(documents: Documents) -> bool:
@@ -165,13 +155,13 @@ def with_implied_fields(documents: Documents) -> dict[str, Any]:
             parent.setdefault(key, default)
     cluster = main.get("cluster") or {}
     if "discovery" in cluster and get(cluster, "discovery", "registries", "kubernetes", "disabled") is None:
-        put_into(cluster, ("discovery", "registries", "kubernetes", "disabled"), False)
+        conversion.put_into(cluster, ("discovery", "registries", "kubernetes", "disabled"), False)
     if "KubeNetworkConfig" not in documents:
         cluster["network"] = default_pod_network() | {
             key: value for key, value in (cluster.get("network") or {}).items() if value
         }
     if "network" in cluster and not get(cluster, "network", "cni", "name"):
-        put_into(cluster, ("network", "cni", "name"), "flannel")
+        conversion.put_into(cluster, ("network", "cni", "name"), "flannel")
     if "allowSchedulingOnControlPlanes" in cluster:
         cluster.pop("allowSchedulingOnMasters", None)
     if not _is_control_plane(documents):
@@ -180,17 +170,17 @@ def with_implied_fields(documents: Documents) -> dict[str, Any]:
     return main
 
 
-def _documents_of(moves: list[Move]) -> Meaning:
+def _documents_of(moves: list[conversion.Move]) -> Meaning:
     result: Meaning = {}
     for put in (put for move in moves for put in move.puts):
-        put_into(result.setdefault(put.title, {}), put.key, put.value)
+        conversion.put_into(result.setdefault(put.title, {}), put.key, put.value)
     return {title: values for title, values in result.items() if PATCH not in values}
 
 
 def _hostname(documents: Documents) -> dict[str, Any]:
     main = documents.get(MAIN, {})
     auto = "stable" if get(main, "machine", "features", "stableHostname") else "talos-addr"
-    values = documents.get("HostnameConfig") or {"hostname": get(main, *HOSTNAME), "auto": auto}
+    values = documents.get("HostnameConfig") or {"hostname": get(main, *conversion.HOSTNAME), "auto": auto}
     return {"hostname": values["hostname"]} if values.get("hostname") else {"auto": values.get("auto")}
 
 
@@ -199,7 +189,7 @@ def _normalize_worker(result: Meaning) -> None:
     result[BEHAVIOR]["managedTaints"] = sorted(node.get("taints") or ())
     for taint in (get(result, "KubeletConfig", "config") or {}).pop("registerWithTaints", None) or ():
         value = f"{get(taint, 'value') or ''}:{get(taint, 'effect')}"
-        put_into(node, ("taints", get(taint, "key")), value)
+        conversion.put_into(node, ("taints", get(taint, "key")), value)
     node["taints"] = {key: value.removeprefix(":") for key, value in (node.get("taints") or {}).items()}
 
 
@@ -215,12 +205,12 @@ def _complete_control_plane(result: Meaning, documents: Documents) -> None:
     """Add what Talos derives from the v1alpha1 fields of a control plane, and what documents state explicitly."""
     if "KubeNodeConfig" not in documents:
         node = result["KubeNodeConfig"]
-        put_into(node, ("labels", CONTROL_PLANE_ROLE), "")
-        taints = {CONTROL_PLANE_ROLE: "NoSchedule", **(node.get("taints") or {})}
+        conversion.put_into(node, ("labels", conversion.CONTROL_PLANE_ROLE), "")
+        taints = {conversion.CONTROL_PLANE_ROLE: "NoSchedule", **(node.get("taints") or {})}
         node["taints"] = {key: value for key, value in taints.items() if not isinstance(value, dict)}
     if "KubeServiceAccountConfig" not in documents:
         endpoint = get(result, "KubeClusterConfig", "endpoint") or ""
-        put_into(result.setdefault("KubeServiceAccountConfig", {}), ("issuer", "issuerURL"), endpoint)
+        conversion.put_into(result.setdefault("KubeServiceAccountConfig", {}), ("issuer", "issuerURL"), endpoint)
     result.setdefault("KubeCoreDNSConfig", {})
 
 
@@ -259,7 +249,7 @@ def _encryption(cluster: dict[str, Any]) -> dict[str, Any]:
 
 def _name_links_by_selector(result: Meaning) -> None:
     """Replace each alias with its selector, and drop the documents that only name a link."""
-    aliases = [title for title in result if kind_of(title) == ALIAS_KIND]
+    aliases = [title for title in result if kind_of(title) == conversion.ALIAS_KIND]
     names = {
         title.partition("/")[2]: f"({_sorted_terms(get(result.pop(title), 'selector', 'match'))})" for title in aliases
     }
@@ -270,16 +260,16 @@ def _name_links_by_selector(result: Meaning) -> None:
         if "links" in values:
             values["links"] = [names.get(link, link) for link in values["links"]]
         for route in values.get("routes") or ():
-            if route.get("gateway") and route.get("destination") in DEFAULT_DESTINATIONS:
+            if route.get("gateway") and route.get("destination") in conversion.DEFAULT_DESTINATIONS:
                 del route["destination"]
         if values or kind != "LinkConfig":
-            put_into(result.setdefault(f"{kind}/{names.get(name, name)}", {}), (), values)
+            conversion.put_into(result.setdefault(f"{kind}/{names.get(name, name)}", {}), (), values)
 
 
 def _name_manifests_by_url(result: Meaning) -> None:
     for title in [title for title in result if kind_of(title) == "KubeExternalManifestConfig"]:
         values = result.pop(title)
-        result[f"KubeExternalManifestConfig/{manifest_name(values.get('url', ''))}"] = values
+        result[f"KubeExternalManifestConfig/{conversion.manifest_name(values.get('url', ''))}"] = values
 
 
 def _normalize_mirrors(result: Meaning) -> None:

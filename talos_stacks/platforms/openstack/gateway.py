@@ -19,7 +19,6 @@ _EVERYONE = "0.0.0.0/0"
 
 
 def _floating_ip(settings: OpenStackSettings, secret: str, state: StateIndex) -> FloatingIp:
-    """Return the client for ``platform.gateway``."""
     session = platform_client(openstack_login(settings, secret), state)
     return FloatingIp(session, str(settings.gateway_addresses[0]))
 
