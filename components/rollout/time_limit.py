@@ -158,7 +158,7 @@ class TimeLimit(RolloutPart):
             at_end_of_run(self._end_pause)
 
     async def _pause_kubernetes_when_due(self) -> None:
-        from talos_stacks.lifecycle.kubernetes_upgrade.pause import request_pause  # not needed in a preview
+        from talos_stacks.lifecycle.locks import request_pause  # not needed in a preview
 
         while not self._is_due:  # The deadline is on the wall clock, which has no timer.
             await asyncio.sleep(_POLL_SECONDS)

@@ -46,7 +46,6 @@ NOT_STORED = {"wire": WireFormat({}, lambda _: None, lambda _: {})}
 
 
 def wire_seconds(name: str) -> dict[str, WireFormat]:
-    """Return the metadata of a duration."""
     return wire(name, int, float, decode=float)
 
 
@@ -59,7 +58,6 @@ class ResourceInputs:
 
     @classmethod
     def property_types(cls) -> PropertyTypes:
-        """Return the allowed types of each property."""
         return {name: types for item in fields(cls) for name, types in item.metadata["wire"].types.items()}
 
     @classmethod
@@ -73,7 +71,6 @@ class ResourceInputs:
         return cls(**{item.name: item.metadata["wire"].read(values) for item in stored})
 
     def properties(self) -> dict[str, Any]:
-        """Return the properties to register the resource with."""
         written = (item.metadata["wire"].write(getattr(self, item.name)) for item in fields(self))
         return {name: value for properties in written for name, value in properties.items()}
 

@@ -5,7 +5,8 @@ The operating system releases the lock of a killed process. The provider imports
 
 import hashlib
 import tempfile
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -13,6 +14,8 @@ from filelock import BaseFileLock, FileLock, Timeout
 
 if TYPE_CHECKING:
     from talos_stacks.clients.talos import Credentials
+
+_PAUSE_SUFFIX = "-pause"
 
 
 def shared_lock(key: bytes, suffix: str) -> BaseFileLock:
@@ -41,3 +44,22 @@ def release_and_remove(lock: BaseFileLock) -> None:
         with suppress(OSError):  # The file may belong to another user.
             Path(lock.lock_file).unlink()
     lock.release()
+
+
+@contextmanager
+def request_pause(credentials: "Credentials") -> Iterator[None]:
+    """Ask the provider to pause a Kubernetes upgrade during the block.
+
+    Only the program knows whether the update can stop. It cannot say so in an input, which a saved plan would reject.
+    The lock ends with a killed program, so a request never reaches a later update.
+    """
+    lock = cluster_lock(credentials, _PAUSE_SUFFIX)
+    try:
+        lock.acquire(timeout=10, blocking=True)  # The provider holds it for a moment when it checks.
+        yield
+    finally:
+        release_and_remove(lock)
+
+
+def is_pause_requested(credentials: "Credentials") -> bool:
+    return is_held(cluster_lock(credentials, _PAUSE_SUFFIX))

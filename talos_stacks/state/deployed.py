@@ -454,6 +454,7 @@ class DeployedState:
 
     @cached_property
     def addresses(self) -> Mapping[str, str]:
+        """The address of each node that has a config."""
         return {name: self.member_addresses.get(name) or node.address for name, node in self.nodes.items()}
 
     def has_cluster(self, topology: Topology) -> bool:

@@ -24,7 +24,6 @@ def erasure_key(type_token: str, name: str, identity: object) -> str:
 
 
 def storage_key(resource: StateResource) -> str:
-    """Return the key of a resource that `has_storage`."""
     return erasure_key(resource.type, resource.name, resource.id)
 
 

@@ -55,7 +55,6 @@ class StateIndex:
         return reveal(resource.outputs) if (resource := self.only(kind)) else {}
 
     def of_package(self, package: str) -> "StateIndex":
-        """Return the part of the state that one provider manages."""
         return self._where(lambda resource: resource.package == package)
 
     @cached_property

@@ -75,7 +75,6 @@ class MachineChange:
 
     @property
     def detached_disks(self) -> list[Disk]:
-        """The disks that a VM that stays loses."""
         if self.old is None or self.new is None or self.is_replaced:
             return []
         kept = {disk.slot for disk in self.new.disks}

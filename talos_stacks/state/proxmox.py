@@ -1,11 +1,6 @@
-"""What the state says about Proxmox VE VMs: their SMBIOS UUIDs, their disks and their migrations.
+"""What the state says about Proxmox VE VMs: their SMBIOS UUIDs, their disks, their migrations and their offline hosts.
 
 A refresh reads whichever guest has a VM's ID into the state. So the UUIDs are outputs of components, which it skips.
-
-What an update does about VMs on offline hosts, as the program tells it to a command, and as the state records it.
-
-A provider cannot delete such a VM. So it is given up: a command marks it with ``retainOnDelete`` once the user has
-confirmed that, and Pulumi then drops it from the state. A program cannot mark a resource that it does not register.
 """
 
 import os
@@ -135,13 +130,17 @@ class VmMigration:
 
 
 def requested_migrations() -> list[str]:
-    """Return the nodes that ``MIGRATE`` names."""
     return os.environ.get(MIGRATE, "").replace(",", " ").split()
 
 
 @dataclass(frozen=True)
 class HostOutage:
-    """The effect of offline hosts, and of what they have left behind, on one update. The default is none."""
+    """The effect of offline hosts, and of what they have left behind, on one update. The default is none.
+
+    A provider cannot delete a VM on such a host. So it is given up: a command marks it with ``retainOnDelete`` once the
+    user has confirmed that, and Pulumi then drops it from the state. A program cannot mark a resource that it does not
+    register.
+    """
 
     offline: Sequence[str] = ()
     """The hosts that the stack uses, and that cannot be reached."""

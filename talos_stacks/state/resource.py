@@ -169,6 +169,7 @@ class StateResource:
 
     @property
     def is_machine(self) -> bool:
+        """Whether this is the VM of a node."""
         child = _NODE_CHILD.search(self.urn)
         return child is not None and child[1] in tokens.MACHINES
 

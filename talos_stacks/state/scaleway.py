@@ -56,7 +56,6 @@ def successor_name(volume: StateResource) -> str:
 
 
 def is_attached(volume: StateResource, state: StateIndex) -> bool:
-    """Return whether the state says that a node's volume is attached to its VM."""
     server = state.recorded(tokens.SCALEWAY_SERVER).get(volume.node_name)
     if server:
         return volume.id in (server.output("additionalVolumeIds") or ())

@@ -228,7 +228,6 @@ async def running_status(client: Client, service: Service) -> EtcdStatus | None:
 
 
 def member_problem(status: EtcdStatus) -> str:
-    """Return why a running member does not serve requests, or an empty string if it does."""
     if status.is_learner:
         return "the etcd member is a learner"
     return "" if status.leader else "etcd has no leader"

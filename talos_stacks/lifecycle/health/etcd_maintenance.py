@@ -52,7 +52,6 @@ class EtcdReport:
         return f"{problem}: its data is damaged; run `talos-stacks etcd {repair}`"
 
     def role_of(self, state: MemberState) -> str:
-        """Return leader, voter or learner."""
         if state.info.is_learner:
             return "learner"
         return "leader" if state.info.id == self.leader else "voter"

@@ -122,7 +122,6 @@ async def probe_secure_boot(running: RunningNode) -> AsyncIterator[Fault]:
 
 
 async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]:
-    """Require each extension service to run, or to have finished."""
     for name, service in (await running.client.services()).items():
         is_running = service.state == "Running" and service.healthy is not False
         if name.startswith("ext-") and not is_running and service.state not in ("Finished", "Skipped"):

@@ -45,8 +45,8 @@ from talos_stacks.lifecycle.health.polling import (
 )
 from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
+from talos_stacks.lifecycle.locks import is_pause_requested
 from talos_stacks.lifecycle.node.config_trial import ON_TRIAL, is_on_trial
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, ready_api
 from talos_stacks.lifecycle.node.node_gates import NodeGates
@@ -131,7 +131,6 @@ class Preflight:
         return problems
 
     async def _check_requested_apis(self, machine: NodeRef) -> list[str]:
-        """Report the removed APIs that clients have requested from one API server since it started."""
         release = self._version.removeprefix("v").rpartition(".")[0]
         try:
             context = await self._client_pool.kubernetes_context(machine)
@@ -146,7 +145,6 @@ class Preflight:
 
 
 def _changes_minor_version(target: Contract, configurations: Mapping[str, str]) -> bool:
-    """Return whether any node changes its minor version."""
     tags = (tag(image) for text in configurations.values() for image in images(text).values())
     return any(version and version.contract != target for version in map(parse_tag, tags))
 

@@ -1,10 +1,4 @@
-"""Read the desired manifests from the control planes, without those that belong to the bootstrap only.
-
-Record the workloads of the manifests that nobody has seen healthy since they were created or changed.
-
-A ConfigMap has a key for every workload. The healthy ones are in it too, because Talos creates a new workload before
-the sync does, so only a missing key shows that it is new. All functions raise KubernetesError.
-"""
+"""Read the desired manifests from the control planes, without those that belong to the bootstrap only."""
 
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
@@ -26,6 +20,11 @@ from talos_stacks.machinery.releases.talos_features import has_manifest_inventor
 from talos_stacks.machinery.releases.versions import parse_tag
 
 NAME = "talos-stacks-manifest-workloads"
+"""The ConfigMap that records the workloads of the manifests that nobody has seen healthy since they last changed.
+
+The healthy ones have a key too, because Talos creates a new workload before the sync does, so only a missing key shows
+that it is new. The functions that use it raise KubernetesError.
+"""
 _UNVERIFIED, _VERIFIED = "unverified", "verified"
 Rollouts = Mapping[Reference, Pending | None]
 """The workload of each open entry as it is now. None means that it is healthy."""

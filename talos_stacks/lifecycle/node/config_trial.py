@@ -1,12 +1,6 @@
 """Apply a config in try mode, and keep it only if new connections reach the node and its health gate passes.
 
 Nothing here undoes a change. Talos's timer does, so the node also comes back if this process dies.
-
-The comments that mark a config which a node runs in try mode, or ahead of its ConfigurationApply.
-
-Talos does not report a trial, so the tried config says so in a comment, which Talos keeps. During a trial, any other
-apply is unsafe, even a dry run: it stops the timer. A second trial would revert to the first one's config.
-Source: ApplyConfiguration in v1alpha1_server.go and RollbackToConfigAfter in v1alpha1_runtime.go, Talos 1.10 to 1.14.
 """
 
 import asyncio
@@ -49,7 +43,13 @@ _ENDED_EARLY = "the trial ended before the node had passed it: the time was too 
 
 
 def mark_as_tried(config: str, seconds: float) -> str:
-    """Return the text to apply for a trial that starts now. No two trials have the same text."""
+    """Return the text to apply for a trial that starts now. No two trials have the same text.
+
+    Talos does not report a trial, so the tried config says so in a comment, which Talos keeps. During a trial, any
+    other apply is unsafe, even a dry run: it stops the timer. A second trial would revert to the first one's config.
+    Source: ApplyConfiguration in v1alpha1_server.go and RollbackToConfigAfter in v1alpha1_runtime.go, Talos 1.10 to
+    1.14.
+    """
     return f"{_PREFIX}{datetime.fromtimestamp(time.time() + seconds, UTC):{_TIME_FORMAT}}\n{config}"
 
 

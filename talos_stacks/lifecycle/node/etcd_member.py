@@ -89,7 +89,6 @@ class EtcdMembership:
         await poll_until(self._machine, probe, self._wait_options)
 
     async def is_learner(self) -> bool:
-        """Return whether the node is known to be a member that has not been promoted."""
         return self._is_learner_in(await self._views())
 
     async def is_healthy(self) -> bool:

@@ -201,7 +201,6 @@ class MachineNode:
         await poll_until(self._task.machine, poll, wait_options)
 
     async def has_workload_pods(self) -> bool:
-        """Return whether a drain would evict a pod outside kube-system."""
         return await self._call_by_name(has_workload_pods, default=False)
 
     def allow_for_talos_drain(self, wait_options: WaitOptions) -> WaitOptions:

@@ -116,7 +116,6 @@ class LeaseReader:
         await hedged(renewal, lambda: self._fail_at_alarm(machine))
 
     async def is_renewed_within(self, machine: Addressable, seconds: float) -> bool:
-        """Return whether the node renews its Lease in this time."""
         try:
             await self.wait_for_renewal(machine, seconds)
         except NotReady:

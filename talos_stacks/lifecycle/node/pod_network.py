@@ -42,7 +42,6 @@ class Connection:
 
     @property
     def crosses_nodes(self) -> bool:
-        """Whether it shows traffic between two nodes."""
         return not self.failure and not self.node.is_at(self.server.address, self.server.name)
 
     def involves(self, node: Node) -> bool:

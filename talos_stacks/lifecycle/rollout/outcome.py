@@ -236,7 +236,6 @@ class OutcomeCheck:
         return await read_open_records(self._topology.nodes, self._topology.members, self._credentials, wait_options)
 
     async def _query(self, nodes: Sequence[Node]) -> dict[str, Mapping[str, str] | TalosError]:
-        """Return each node's configs by ID."""
 
         async def query(node: Node) -> Mapping[str, str] | TalosError:
             async with self._slots:

@@ -11,5 +11,5 @@ To restore one (``restore``):
 3. After the confirmation, repeat step 1, and wipe the etcd data on all control planes.
 4. Upload the snapshot with a higher ``revision`` to one of them, and bootstrap etcd from it. A new cluster starts here.
 5. Require that revision of the running etcd (``proof``).
-6. Wait until the other control planes have joined, and give each worker a Node (``restored_nodes``).
+6. Wait until the other control planes have joined, and give each worker a Node.
 """

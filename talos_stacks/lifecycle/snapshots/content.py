@@ -184,12 +184,10 @@ def has_other_cas(snapshot: frozenset[str], cluster: frozenset[str]) -> bool:
 
 
 def format_cas(fingerprints: Iterable[str]) -> str:
-    """List CAs by the start of their fingerprints."""
     return ", ".join(f"sha256:{fingerprint[:16]}" for fingerprint in sorted(fingerprints))
 
 
 def format_members(members: Iterable[Member]) -> str:
-    """List members by name and address."""
     return ", ".join(map(str, members))
 
 

@@ -159,7 +159,6 @@ def desired_node(pending: PendingChanges, node: Node) -> NodeState:
 
 
 def _staying_nodes(pending: PendingChanges, nodes: Iterable[Node]) -> dict[str, NodeState]:
-    """Return those of the nodes that have a config."""
     moving = {move.node.name for move in pending.moves}
     staying = {}
     for node in nodes:

@@ -12,17 +12,8 @@ from http import HTTPStatus
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.workload.presets import (
-    PRESETS,
-    UNPROVEN,
-    CheckError,
-    Problems,
-    describe_selection,
-    field_of,
-    lacks_only,
-    reference,
-    select,
-)
+from talos_stacks.lifecycle.workload import presets
+from talos_stacks.lifecycle.workload.presets import CheckError, Problems
 from talos_stacks.lifecycle.workload.spec import GUIDE, SKIP, Check
 
 NO_MATCH_SECONDS = 30.0
@@ -61,10 +52,10 @@ class _CheckProbe:
 
     def __init__(self, check: Check, needs_proof: bool, going_down: str, clock: Callable[[], float]) -> None:
         self._going_down = going_down
-        self._preset = preset = PRESETS.get(check.preset)
+        self._preset = preset = presets.PRESETS.get(check.preset)
         self._check = replace(check, api_version=preset.api_version, kind=preset.kind) if preset else check
         self._needs_proof, self._clock = needs_proof, clock
-        self._subject = f"the health check of {describe_selection(self._check)}"
+        self._subject = f"the health check of {presets.describe_selection(self._check)}"
         self._first_heartbeats: dict[Reference, object] = {}
         self._passes_since: float | None = None
         self._is_unproven = False
@@ -92,14 +83,14 @@ class _CheckProbe:
         return None
 
     async def _find_unmet(self, client: Client) -> Unmet | None:
-        objects = await select(client, self._check)
+        objects = await presets.select(client, self._check)
         if not objects and not (self._preset and await self._preset.is_idle(client, self._check)):
-            seen = f"there is no {describe_selection(self._check)}"
+            seen = f"there is no {presets.describe_selection(self._check)}"
             return Unmet(seen, _CONFIG_HINT, self._subject, final_after=NO_MATCH_SECONDS)
-        stale = [reference(obj) for obj in objects if self._needs_proof and self._is_stale(obj)]
+        stale = [presets.reference(obj) for obj in objects if self._needs_proof and self._is_stale(obj)]
         judged = await self._judge(client, objects)
-        self._is_unproven = UNPROVEN in judged.values()
-        if problems := [(name, problem) for name, problem in judged.items() if problem not in ("", UNPROVEN)]:
+        self._is_unproven = presets.UNPROVEN in judged.values()
+        if problems := [(name, problem) for name, problem in judged.items() if problem not in ("", presets.UNPROVEN)]:
             (name, problem), others = problems[0], len(problems) - 1
             seen = f"{others + 1} of {len(objects)} objects are unhealthy"
             return Unmet(seen, _HINT, f"{name} to be healthy ({problem})")
@@ -109,20 +100,20 @@ class _CheckProbe:
 
     async def _judge(self, client: Client, objects: Sequence[Object]) -> Problems:
         if self._expressions:
-            return {reference(obj): self._expressions.problem(obj) for obj in objects}
-        preset = PRESETS[self._check.preset]
+            return {presets.reference(obj): self._expressions.problem(obj) for obj in objects}
+        preset = presets.PRESETS[self._check.preset]
         problems = await preset.find_problems(client, objects)
-        unhealthy = [obj for obj in objects if problems.get(reference(obj))]
+        unhealthy = [obj for obj in objects if problems.get(presets.reference(obj))]
         if unhealthy and self._going_down:
             copies = await preset.find_copies(client, unhealthy)
-            problems |= {name: "" for name in copies if lacks_only(self._going_down, copies[name])}
+            problems |= {name: "" for name in copies if presets.lacks_only(self._going_down, copies[name])}
         return problems
 
     def _is_stale(self, obj: Object) -> bool:
         if self._preset and self._preset.heartbeat:
-            heartbeat = field_of(obj, self._preset.heartbeat)
+            heartbeat = presets.field_of(obj, self._preset.heartbeat)
         elif self._expressions and self._check.heartbeat:
             heartbeat = self._expressions.heartbeat(obj)
         else:
             return False
-        return self._first_heartbeats.setdefault(reference(obj), heartbeat) == heartbeat or heartbeat is None
+        return self._first_heartbeats.setdefault(presets.reference(obj), heartbeat) == heartbeat or heartbeat is None

@@ -64,6 +64,7 @@ class RecoveryRecord:
 
     @property
     def names(self) -> frozenset[str]:
+        """The changed node and its successor."""
         return frozenset((self.name, self.machine.name if self.machine else self.name))
 
     @property

@@ -11,7 +11,7 @@ from talos_stacks.components.rollout.dependencies import NodeOrder
 from talos_stacks.components.rollout.hooks import Rollout
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.kubernetes_upgrade.pause import is_pause_requested
+from talos_stacks.lifecycle.locks import is_pause_requested
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import TimeLimitReached
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind

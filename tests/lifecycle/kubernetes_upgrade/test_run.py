@@ -16,8 +16,8 @@ from talos_stacks.clients.talos.machine_config import CONTROL_PLANE
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.kubernetes_upgrade.pause import request_pause
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
+from talos_stacks.lifecycle.locks import request_pause
 from talos_stacks.lifecycle.node.config_trial import mark_as_tried
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.order import RolloutOrder, TimeLimitReached
