@@ -13,19 +13,8 @@ from talos_stacks.findings import join_names
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.composer import describe_lookalike, find_foreign_text, separator_hint
 from talos_stacks.machinery.yaml.emit import Verbatim, dump, format_scalar
-from talos_stacks.machinery.yaml.load import (
-    PLAIN,
-    STRING,
-    Node,
-    ScalarNode,
-    SequenceNode,
-    compose,
-    is_merge,
-    is_null,
-    line,
-    load,
-    value_of,
-)
+from talos_stacks.machinery.yaml.load import Node, ScalarNode, SequenceNode, compose, is_merge, load, value_of
+from talos_stacks.machinery.yaml.resolve import PLAIN, STRING, is_null, line
 from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.project.texts import read_text_file
 

@@ -9,15 +9,7 @@ from talos_stacks.machinery.contract import Contract
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document, document
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, encryption_config, providers_of
 from talos_stacks.machinery.go_formats import parse_go_url
-from talos_stacks.machinery.releases.talos_features import (
-    adds_endpoint_san,
-    always_uses_rbac,
-    ignores_pod_security_policy,
-    omits_empty_network,
-    uses_documents,
-    uses_hostname_document,
-    uses_uki_cmdline,
-)
+from talos_stacks.machinery.releases import talos_features
 from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1
 
@@ -63,7 +55,7 @@ def base_documents(
 ) -> list[Document]:
     """Return the base documents for a machine type. ``kubernetes`` is a version without "v", or "" to omit images."""
     controlplane = machine_type == "controlplane"
-    if uses_documents(contract):
+    if talos_features.uses_documents(contract):
         machine = {**_identity(machine_type, bundle), "features": {"diskQuotaSupport": True}}
         cluster = {
             "token": bundle.bootstrap_token,
@@ -71,7 +63,7 @@ def base_documents(
         }
         return [
             _v1alpha1_document(machine, cluster),
-            *_machine_documents(INSTALLER, _DISK, bundle),
+            *_machine_documents(bundle),
             *_node_documents(machine_type, cluster_name, endpoint, kubernetes, bundle),
             *(_control_plane_documents(endpoint, kubernetes, bundle) if controlplane else ()),
         ]
@@ -82,7 +74,7 @@ def base_documents(
         cluster |= _control_plane(endpoint, kubernetes, bundle, contract)
     return [
         _v1alpha1_document(machine, cluster),
-        *([document("HostnameConfig", auto="stable")] if uses_hostname_document(contract) else ()),
+        *([document("HostnameConfig", auto="stable")] if talos_features.uses_hostname_document(contract) else ()),
     ]
 
 
@@ -103,9 +95,9 @@ def _machine(machine_type: str, kubernetes: str, bundle: Bundle, contract: Contr
         "hostDNS": {"enabled": True, "forwardKubeDNSToHost": True},
     }
     install: dict[str, Any] = {"disk": _DISK, "image": INSTALLER, "wipe": False}
-    if uses_uki_cmdline(contract):
+    if talos_features.uses_uki_cmdline(contract):
         install["grubUseUKICmdline"] = True
-    if not always_uses_rbac(contract):
+    if not talos_features.always_uses_rbac(contract):
         features |= {"rbac": True, "stableHostname": True, "apidCheckExtKeyUsage": True}
     return {
         **_identity(machine_type, bundle),
@@ -116,7 +108,7 @@ def _machine(machine_type: str, kubernetes: str, bundle: Bundle, contract: Contr
         },
         "install": install,
         "features": features,
-        **({} if omits_empty_network(contract) else {"network": {}}),
+        **({} if talos_features.omits_empty_network(contract) else {"network": {}}),
     }
 
 
@@ -139,9 +131,9 @@ def _control_plane(endpoint: str, kubernetes: str, bundle: Bundle, contract: Con
         "admissionControl": [{"name": "PodSecurity", "configuration": _POD_SECURITY}],
         "auditPolicy": AUDIT_POLICY,
     }
-    if not adds_endpoint_san(contract):
+    if not talos_features.adds_endpoint_san(contract):
         api_server["certSANs"] = [parse_go_url(endpoint).hostname]
-    if not ignores_pod_security_policy(contract):
+    if not talos_features.ignores_pod_security_policy(contract):
         api_server["disablePodSecurityPolicy"] = True
     secretbox = bundle.secretbox_encryption_secret
     return {
@@ -162,15 +154,15 @@ def _encode_pair(pair: KeyPair, with_key: bool = True) -> dict[str, str]:
     return crt | {"key": encode_pem(pair.key)} if with_key else crt
 
 
-def _machine_documents(installer: str, disk: str, bundle: Bundle) -> list[Document]:
+def _machine_documents(bundle: Bundle) -> list[Document]:
     """Return the documents that are unrelated to Kubernetes."""
-    selector = {"match": f'disk.dev_path == "{disk}"'}
+    selector = {"match": f'disk.dev_path == "{_DISK}"'}
     return [
         document("DiscoveryServiceConfig", name="default", endpoint="https://discovery.talos.dev/"),
         document("DiscoveryIdentityConfig", clusterID=bundle.cluster_id, clusterSecret=bundle.cluster_secret),
         document(
             "UnattendedInstallConfig",
-            installer={"image": installer},
+            installer={"image": INSTALLER},
             provisioning={"diskSelector": selector, "wipe": False},
         ),
         document("ResolverConfig", hostDNS={"enabled": True, "forwardKubeDNSToHost": True}),

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
+
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.releases.talos_features import (
@@ -21,20 +23,9 @@ from talos_stacks.machinery.releases.talos_features import (
 )
 from talos_stacks.machinery.structure import AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.values import is_uncopyable
-from talos_stacks.machinery.yaml.load import (
-    MappingNode,
-    Node,
-    ScalarNode,
-    SequenceNode,
-    alias_of,
-    duplicate_keys,
-    is_merge,
-    is_null,
-    line,
-    map_of,
-    text_of,
-)
-from talos_stacks.machinery.yaml.resolve import resolve_scalar
+from talos_stacks.machinery.yaml.composer import alias_of
+from talos_stacks.machinery.yaml.load import duplicate_keys, is_merge, map_of
+from talos_stacks.machinery.yaml.resolve import is_null, line, resolve_scalar, text_of
 
 UNSET: Any = None
 # Free-form maps that Talos does not deep-copy before it patches a config.

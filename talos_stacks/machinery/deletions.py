@@ -122,8 +122,6 @@ def delete(deletion: Deletion, document: Document, release: Release) -> bool:
     for index, part in enumerate(deletion.path):
         last = index == len(deletion.path) - 1
         kind, value = _step(deletion, kind, value, part, last, release)
-        if last:
-            break
     return False
 
 

@@ -1,6 +1,6 @@
 """Prepare config values for serialization, with Talos's order of fields and keys, and the zero values it writes."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import cmp_to_key, lru_cache
 from typing import Any
 
@@ -13,20 +13,16 @@ from talos_stacks.machinery.yaml.resolve import resolve_plain
 _RANKS = {"bool": 0, "int": 1, "float": 2, "null": 3, "str": 4, "timestamp": 5}
 
 
-def _in_go_order(keys: Iterable[str]) -> tuple[str, ...]:
-    """Return map keys in the order in which Talos writes them."""
-    return _sort_keys(tuple(keys))
-
-
 def with_sorted_keys(value: Any) -> Any:
     """Return a copy of a value in which every mapping has the order of a Go map."""
     if isinstance(value, dict):
-        return {key: with_sorted_keys(value[key]) for key in _in_go_order(value)}
+        return {key: with_sorted_keys(value[key]) for key in _in_go_order(tuple(value))}
     return [with_sorted_keys(item) for item in value] if isinstance(value, list) else value
 
 
 @lru_cache(maxsize=1024)
-def _sort_keys(keys: tuple[str, ...]) -> tuple[str, ...]:
+def _in_go_order(keys: tuple[str, ...]) -> tuple[str, ...]:
+    """Return map keys in the order in which Talos writes them."""
     return tuple(sorted(keys, key=cmp_to_key(_compare_keys)))
 
 
@@ -49,7 +45,7 @@ def _is_before(left: str, right: str) -> bool:
     if index is None:
         return len(left) < len(right)
     a, b = left[index], right[index]
-    in_digits = index > 0 and _is_digit(left[index - 1])
+    in_digits = index > 0 and left[index - 1].isdecimal()
     if a.isalpha() and b.isalpha():
         return a < b
     if a.isalpha() or b.isalpha():
@@ -62,13 +58,9 @@ def _is_before(left: str, right: str) -> bool:
     return len(first) < len(second) if len(first) != len(second) else a < b
 
 
-def _is_digit(char: str) -> bool:
-    return char.isdecimal()
-
-
 def _digits(text: str, index: int) -> str:
     end = index
-    while end < len(text) and _is_digit(text[end]):
+    while end < len(text) and text[end].isdecimal():
         end += 1
     return text[index:end]
 
@@ -76,7 +68,7 @@ def _digits(text: str, index: int) -> str:
 def _has_number_before(text: str, index: int) -> bool:
     """Return whether the digits directly before an index include a nonzero digit."""
     start = index
-    while start > 0 and _is_digit(text[start - 1]):
+    while start > 0 and text[start - 1].isdecimal():
         start -= 1
     return text[start:index].strip("0") != ""
 
@@ -139,7 +131,7 @@ def _encode_value(kind: Type, value: Any, release: Release) -> Any:
     if isinstance(kind, ListOf):
         return [_encode_value(kind.item, item, release) for item in value]
     if isinstance(kind, MapOf):
-        return {key: _encode_value(kind.item, value[key], release) for key in _in_go_order(value)}
+        return {key: _encode_value(kind.item, value[key], release) for key in _in_go_order(tuple(value))}
     return with_sorted_keys(value)
 
 

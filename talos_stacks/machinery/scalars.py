@@ -8,23 +8,13 @@ from dataclasses import dataclass
 from ipaddress import ip_interface
 from typing import Any
 
-from talos_stacks.machinery.go_formats import (
-    format_address,
-    format_go_duration,
-    parse_byte_size,
-    parse_go_duration,
-    parse_go_url,
-)
+from talos_stacks.machinery import go_formats
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value, text_of
 
 _TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"))
 _NUMBER = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
 _FALSE = frozenset(("n", "N", "no", "No", "NO", "off", "Off", "OFF"))
-
-
-def _read_string(node: ScalarNode) -> str:
-    return text_of(node)
 
 
 def _read_argument(node: ScalarNode) -> str:
@@ -66,17 +56,17 @@ def _read_duration(node: ScalarNode) -> str:
     value = scalar_value(node)
     if type(value) is int and value == 0:
         return ""
-    nanoseconds = parse_go_duration(value) if isinstance(value, str) else None
+    nanoseconds = go_formats.parse_go_duration(value) if isinstance(value, str) else None
     if nanoseconds is None:
         raise ValueError("a duration such as 30s or 1h15m")
-    return format_go_duration(nanoseconds) if nanoseconds else ""
+    return go_formats.format_go_duration(nanoseconds) if nanoseconds else ""
 
 
 def _read_bytes(node: ScalarNode) -> str:
     """Parse a size in bytes, which may be negative."""
     text = text_of(node)
     if text:
-        parse_byte_size(text.removeprefix("-"))
+        go_formats.parse_byte_size(text.removeprefix("-"))
     return text
 
 
@@ -84,7 +74,7 @@ def _read_old_bytes(node: ScalarNode) -> str:
     """Parse a size in bytes as Talos did before 1.13, without negative values."""
     text = text_of(node)
     if text:
-        parse_byte_size(text)
+        go_formats.parse_byte_size(text)
     return text
 
 
@@ -109,24 +99,20 @@ def _read_size(node: ScalarNode) -> str:
 
 def _read_disk_size(node: ScalarNode) -> int | str:
     """Parse a size into the form that Talos writes: "100 GB", or a byte count if that form would round."""
-    size = parse_byte_size(text_of(node))
+    size = go_formats.parse_byte_size(text_of(node))
     for unit, factor in (("EB", 10**18), ("PB", 10**15), ("TB", 10**12), ("GB", 10**9), ("MB", 10**6), ("kB", 1000)):
         if size >= factor:
             value = size / factor
             text = f"{value:.0f} {unit}" if value >= 10 else f"{value:.1f} {unit}"
-            return text if parse_byte_size(text) == size else size
+            return text if go_formats.parse_byte_size(text) == size else size
     return size
 
 
 def _read_disk_condition(node: ScalarNode) -> str:
     """Parse a size with an optional comparison operator, such as ">= 100GB"."""
     text = text_of(node).strip()
-    parse_byte_size(re.sub(r"^(?:>=|<=|>|<|==)", "", text).strip())
+    go_formats.parse_byte_size(re.sub(r"^(?:>=|<=|>|<|==)", "", text).strip())
     return text
-
-
-def _read_mode(node: ScalarNode) -> int:
-    return _read_integer(0, 2**32 - 1)(node)
 
 
 def _read_base64(node: ScalarNode) -> str:
@@ -144,7 +130,7 @@ def _read_address(node: ScalarNode) -> str:
     if not text:
         return ""
     try:
-        return format_address(text)
+        return go_formats.format_address(text)
     except ValueError:
         raise ValueError("an IP address") from None
 
@@ -156,7 +142,7 @@ def _read_prefix(node: ScalarNode) -> str:
     _, slash, bits = text.partition("/")
     if slash and re.fullmatch(r"0|[1-9][0-9]{0,2}", bits) and "%" not in text:
         try:
-            return f"{format_address(str(ip_interface(text).ip))}/{bits}"
+            return f"{go_formats.format_address(str(ip_interface(text).ip))}/{bits}"
         except ValueError:
             pass
     raise ValueError("an IP prefix such as 10.0.0.0/24")
@@ -169,7 +155,7 @@ def _read_address_port(node: ScalarNode) -> str:
     host, _, port = text.rpartition(":")
     if port.isdecimal() and int(port) < 65536 and (host.startswith("[") == (":" in host)):
         try:
-            address = format_address(host.strip("[]"))
+            address = go_formats.format_address(host.strip("[]"))
         except ValueError:
             pass
         else:
@@ -196,7 +182,7 @@ def _read_port_range(node: ScalarNode) -> int | str:
 
 def _read_url(node: ScalarNode) -> str:
     """Parse a URL as Go does."""
-    return parse_go_url(text_of(node)).text
+    return go_formats.parse_go_url(text_of(node)).text
 
 
 def _format_octal(value: Any) -> Any:
@@ -247,21 +233,21 @@ def _read_failover_mac(node: ScalarNode) -> str:
 
 
 KINDS: dict[str, Kind] = {
-    "string": Kind(_read_string, as_text=False),
+    "string": Kind(text_of, as_text=False),
     "bool": Kind(_read_bool, False, as_text=False),
     "int": Kind(_read_integer(-(2**63), 2**63 - 1), 0, as_text=False),
     "uint": Kind(_read_integer(0, 2**64 - 1), 0, as_text=False),
     "int32": Kind(_read_integer(-(2**31), 2**31 - 1), 0, as_text=False),
     **{f"uint{bits}": Kind(_read_integer(0, 2**bits - 1), 0, as_text=False) for bits in (8, 16, 32, 64)},
     "duration": Kind(_read_duration, as_text=False),
-    "cel": Kind(_read_string, always_overwritten=True),
+    "cel": Kind(text_of, always_overwritten=True),
     "bytes": Kind(_read_bytes, always_overwritten=True),
     "size": Kind(_read_size),
     "oldbytes": Kind(_read_old_bytes, always_overwritten=True),
     "oldsize": Kind(_read_old_size),
     "disksize": Kind(_read_disk_size, 0, as_text=False),
     "diskcondition": Kind(_read_disk_condition, as_text=False),
-    "filemode": Kind(_read_mode, 0, _format_octal, as_text=False),
+    "filemode": Kind(_read_integer(0, 2**32 - 1), 0, _format_octal, as_text=False),
     "base64": Kind(_read_base64, as_text=False),
     "address": Kind(_read_address),
     "prefix": Kind(_read_prefix),

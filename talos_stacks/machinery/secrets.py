@@ -153,11 +153,9 @@ def _to_tree(bundle: Bundle) -> dict[str, Any]:
 
 
 def _to_provider_keys(tree: Any) -> Any:
-    return (
-        {_PROPERTIES.get(key, key): _to_provider_keys(item) for key, item in tree.items()}
-        if isinstance(tree, dict)
-        else tree
-    )
+    if not isinstance(tree, dict):
+        return tree
+    return {_PROPERTIES.get(key, key): _to_provider_keys(item) for key, item in tree.items()}
 
 
 def normalize_keys(tree: Any) -> Any:

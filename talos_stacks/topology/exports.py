@@ -6,13 +6,12 @@ from talos_stacks.topology.disks import Disk, LocalVolume, SizedDisk, Volume
 from talos_stacks.topology.kubeadm import KubeadmNode, Migration
 from talos_stacks.topology.links import Bond, Link, Vlan
 from talos_stacks.topology.loader import TopologyError, load
-from talos_stacks.topology.network import ClusterNetwork, Proxy, Site, Zone
+from talos_stacks.topology.network import ClusterNetwork, Loss, Proxy, Site, Zone
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.platforms.bare_metal.settings import BareMetalNode, BareMetalSettings, Bmc
 from talos_stacks.topology.platforms.openstack.settings import OpenStackNode, OpenStackSettings
 from talos_stacks.topology.platforms.proxmox.settings import PciDevice, ProxmoxNode, ProxmoxSettings
 from talos_stacks.topology.platforms.scaleway.settings import ScalewayNode, ScalewaySettings
-from talos_stacks.topology.quorum import Loss
 from talos_stacks.topology.role import ROLES, MachineType, Role
 from talos_stacks.topology.settings import (
     ApiServer,

@@ -72,9 +72,7 @@ def field_at(root: type[BaseModel], loc: Path) -> FieldInfo | None:
 
 def keys_at(root: type[BaseModel], loc: Path, exclude: Collection[str] = ()) -> tuple[str, ...]:
     """Return the valid keys of the mapping at a path, except those in ``exclude``."""
-    field = field_at(root, loc)
-    annotation = field.annotation if field else _annotation_at(root, loc)
-    model = model_of(annotation)
+    model = model_of(_annotation_at(root, loc))
     return tuple(key for key in fields_of(model) if key not in exclude) if model else ()
 
 
@@ -155,13 +153,10 @@ def model_of(annotation: Any) -> type[BaseModel] | None:
 def entry_type(annotation: Any) -> Any:
     """Return the item type of a list, or the value type of a mapping."""
     plain = _unwrap(annotation)
-    match typing.get_origin(plain):
-        case origin if origin is tuple:
-            return typing.get_args(plain)[0]
-        case origin if origin is dict:
-            return typing.get_args(plain)[1]
-        case _:
-            return None
+    origin = typing.get_origin(plain)
+    if origin is tuple:
+        return typing.get_args(plain)[0]
+    return typing.get_args(plain)[1] if origin is dict else None
 
 
 @dataclass(frozen=True, eq=False)

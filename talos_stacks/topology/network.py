@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
 from typing import Annotated, Any, Literal, TypeVar
 from urllib.parse import urlsplit
@@ -171,6 +172,36 @@ class Zone(Site):
     def network(self) -> IPv4Network | None:
         """The zone's IPv4 subnet."""
         return next((subnet for subnet in self.networks if isinstance(subnet, IPv4Network)), None)
+
+
+@dataclass(frozen=True)
+class Loss:
+    """The loss of a zone (or a host) that holds ``held`` of ``total`` votes."""
+
+    zone: str
+    held: int
+    total: int
+
+    @property
+    def left(self) -> int:
+        """The number of votes that remain without the zone."""
+        return self.total - self.held
+
+    @property
+    def majority(self) -> int:
+        """The number of votes needed for quorum."""
+        return self.total // 2 + 1
+
+    @property
+    def survives(self) -> bool:
+        """Whether the remaining votes have quorum."""
+        return self.left >= self.majority
+
+    def words(self, votes: str) -> str:
+        """Describe the loss: ``has 2 of 3 control plane nodes; losing it leaves 1, and quorum needs 2``."""
+        return (
+            f"has {self.held} of {self.total} {votes}; losing it leaves {self.left}, and quorum needs {self.majority}"
+        )
 
 
 def _default(key: str) -> Callable[[dict[str, Any]], tuple[IPv4Network | IPv6Network]]:

@@ -74,8 +74,7 @@ def expand_nodes(cluster: Any) -> NodeList:
 
 def machine_types(cluster: Any) -> dict[str, str]:
     """Return the machine type of each custom role, by role name."""
-    roles = cluster.get("roles") if isinstance(cluster, Mapping) else None
-    custom = roles if isinstance(roles, Mapping) else {}
+    custom = mapping(mapping(cluster).get("roles"))
     return {str(name): str(mapping(role).get("machineType") or "worker") for name, role in custom.items()}
 
 

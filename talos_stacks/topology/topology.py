@@ -20,9 +20,8 @@ from talos_stacks.topology.kubeadm import Kubeadm, KubeadmNode, Migration
 from talos_stacks.topology.links import Link
 from talos_stacks.topology.manifests import Manifests
 from talos_stacks.topology.model import ADDRESS, Exclusive, Model, TemplateData
-from talos_stacks.topology.network import ClusterNetwork, Site, Zone
+from talos_stacks.topology.network import ClusterNetwork, Loss, Site, Zone
 from talos_stacks.topology.node import Node, Platform
-from talos_stacks.topology.quorum import Loss
 from talos_stacks.topology.role import ROLES, CustomRoleName, OwnRole, Role
 from talos_stacks.topology.settings import (
     ApiServer,

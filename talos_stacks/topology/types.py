@@ -379,7 +379,7 @@ EndpointValue = Annotated[
 
 
 def warn_of_pasted_text(cluster: object) -> Iterator[Finding]:
-    """Warn about such characters in any value. This is no error, because OpenStack, for one, allows them in names."""
+    """Warn about curly quotes and invisible characters. They are no error, because OpenStack allows them in names."""
     for path, value in walk(cluster):
         is_suspect = isinstance(value, str) and not value.isascii() and not any(key in path for key in _FREE_TEXT)
         if is_suspect and (problem := _describe(value)):

@@ -4,8 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from talos_stacks.topology import Node, Role, Topology
-from talos_stacks.topology.quorum import Loss
+from talos_stacks.topology import Loss, Node, Role, Topology
 
 MAX_BOXES = 16
 """The most nodes of one role and zone that get their own boxes. More share one box, to stay readable."""

@@ -13,11 +13,7 @@ from typing import TypeAlias, Union
 
 from talos_stacks.machinery.cel.parser import OPTIONAL_MACROS, CelError, Expr, parse
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
-from talos_stacks.machinery.releases.talos_features import (
-    has_firmware_version_field,
-    has_veth_field,
-    has_vrf_master_field,
-)
+from talos_stacks.machinery.releases import talos_features
 from talos_stacks.machinery.releases.versions import Release
 
 # The protobuf messages of Talos resources. Each maps a type to the names of the fields that have it.
@@ -73,9 +69,9 @@ _MESSAGES = {
 }
 # The fields that only some releases have.
 _OPTIONAL_FIELDS = {
-    ("link", "vrf_master"): has_vrf_master_field,
-    ("link", "veth"): has_veth_field,
-    ("disk", "firmware_version"): has_firmware_version_field,
+    ("link", "vrf_master"): talos_features.has_vrf_master_field,
+    ("link", "veth"): talos_features.has_veth_field,
+    ("disk", "firmware_version"): talos_features.has_firmware_version_field,
 }
 
 # The overloads of each operator and function. A leading dot marks a method, whose receiver is the first argument.

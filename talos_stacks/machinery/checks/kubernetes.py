@@ -4,11 +4,13 @@ from collections.abc import Callable
 from ipaddress import ip_network
 
 from talos_stacks.machinery.checks import problems as names
-from talos_stacks.machinery.checks.cluster import check_resources
-from talos_stacks.machinery.checks.machine import check_kubelet_fields, check_node_subnets
+from talos_stacks.machinery.checks.cluster import AUTHORIZERS, check_resources
+from talos_stacks.machinery.checks.devices import is_wireguard_key
+from talos_stacks.machinery.checks.machine import check_kubelet_fields, check_node_subnets, check_roles
 from talos_stacks.machinery.checks.problems import Problems, Values, require_fields
 from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.go_formats import parse_go_url
+from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
 from talos_stacks.machinery.values import get
 
 # Subnet limits in bits: minimum host bits, maximum host bits for services, and maximum node bits for pods.
@@ -133,10 +135,62 @@ def check_discovery_service(values: Values, problems: Problems) -> None:
         problems.error("endpoint", "must be an http, https or grpc URL with a host")
 
 
+def check_ca(values: Values, problems: Problems) -> None:
+    """Check a KubeAPIServerCAConfig or a KubeAggregatorCAConfig."""
+    if (pair := values.get("issuingCA")) is not None:
+        if problem := certificate_problem(pair.get("cert", "")):
+            problems.error("issuingCA.cert", problem)
+        if problem := key_problem(pair.get("key", ""), typed=False):
+            problems.error("issuingCA.key", problem)
+    for index, text in enumerate(values.get("acceptedCAs", ())):
+        if problem := blocks_problem(text, "CERTIFICATE"):
+            problems.error(f"acceptedCAs[{index}]", problem)
+
+
+def check_aggregator_ca(values: Values, problems: Problems) -> None:
+    check_ca(values, problems)
+    if "issuingCA" not in values:
+        problems.error("issuingCA", "is missing")
+
+
+def check_service_account(values: Values, problems: Problems) -> None:
+    if problem := key_problem(get(values, "issuer", "privateKey") or "", typed=False):
+        problems.error("issuer.privateKey", problem)
+    require_fields("issuer.issuerURL")(values, problems)
+
+
+def check_authorizer(values: Values, problems: Problems) -> None:
+    require_fields("name")(values, problems)
+    kind = values.get("type", "")
+    if kind not in AUTHORIZERS:
+        problems.error("type", f"must be one of {', '.join(AUTHORIZERS)}", value=kind)
+    if kind == "Webhook":
+        require_fields("webhook")(values, problems)
+    elif values.get("webhook"):
+        problems.warn("webhook", "applies only to the Webhook type")
+
+
+def check_api_access(values: Values, problems: Problems) -> None:
+    if not values.get("allowedRoles"):
+        problems.warn("allowedRoles", "is empty, so no access is granted")
+    check_roles("allowedRoles", values.get("allowedRoles", ()), problems)
+
+
+def check_discovery_identity(values: Values, problems: Problems) -> None:
+    """Check a DiscoveryIdentityConfig. Its secret has the same format as a WireGuard key."""
+    require_fields("clusterID")(values, problems)
+    if not is_wireguard_key(values.get("clusterSecret", "")):
+        problems.error("clusterSecret", "must be 32 bytes encoded in base64")
+
+
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
+    "DiscoveryIdentityConfig": check_discovery_identity,
     "DiscoveryServiceConfig": check_discovery_service,
+    "KubeAPIServerCAConfig": check_ca,
     "KubeAPIServerConfig": check_api_server,
     "KubeAdmissionControlConfig": require_fields("name"),
+    "KubeAggregatorCAConfig": check_aggregator_ca,
+    "KubeAuthorizerConfig": check_authorizer,
     "KubeClusterConfig": check_kube_cluster,
     "KubeControllerManagerConfig": check_component,
     "KubeEtcdEncryptionConfig": require_fields("config"),
@@ -148,6 +202,8 @@ CHECKS: dict[str, Callable[[Values, Problems], None]] = {
     "KubePrismConfig": check_kube_prism,
     "KubeProxyConfig": check_proxy,
     "KubeSchedulerConfig": check_component,
+    "KubeServiceAccountConfig": check_service_account,
     "KubeStaticPodConfig": check_static_pod,
+    "KubeTalosAPIAccessConfig": check_api_access,
     "KubeletConfig": check_kubelet,
 }

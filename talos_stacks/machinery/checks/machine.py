@@ -7,14 +7,8 @@ from typing import Any
 from talos_stacks.findings import Path, format_path
 from talos_stacks.machinery.checks import problems as names
 from talos_stacks.machinery.checks.problems import Problems, Values, is_subnet_filter
-from talos_stacks.machinery.checks.trust import check_roles
 from talos_stacks.machinery.go_formats import parse_go_url
-from talos_stacks.machinery.releases.talos_features import (
-    always_uses_rbac,
-    checks_host_dns_forwarding,
-    uses_documents,
-    uses_uki_cmdline,
-)
+from talos_stacks.machinery.releases import talos_features
 from talos_stacks.machinery.structure import STRUCTS, AnyMap, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.values import NonStringKeyMap, get
 
@@ -27,6 +21,8 @@ _MANAGED_KUBELET_FIELDS = (
     "rotateCertificates systemCgroups staticPodPath seccompDefault"
 )
 _DISK_TYPES = ("nvme", "sd", "hdd", "ssd")
+_ROLES = ("os:admin", "os:reader", "os:operator", "os:etcd:backup", "os:impersonator")
+_NEWER_ROLES = ("os:image:verifier", "os:meta:writer")
 
 
 def check_runtime_spec(overrides: Any, problems: Problems) -> None:
@@ -109,7 +105,7 @@ def check_machine(machine: Values, mode: str, release: Release, problems: Proble
     names.check_taints("machine.nodeTaints", machine.get("nodeTaints", {}), problems)
     _check_features(machine.get("features") or {}, kind, release, problems)
     _check_registries(machine, problems)
-    if uses_documents(release):
+    if talos_features.uses_documents(release):
         _check_deprecated(machine, problems)
 
 
@@ -133,7 +129,7 @@ def _check_deprecated(machine: Values, problems: Problems) -> None:
 
 def _check_install(install: Values | None, release: Release, problems: Problems) -> None:
     if install is None:
-        if not uses_documents(release):  # otherwise, an UnattendedInstallConfig document can replace it
+        if not talos_features.uses_documents(release):  # otherwise, an UnattendedInstallConfig document can replace it
             problems.error("machine.install", "is required in metal mode")
         return
     selector = install.get("diskSelector")
@@ -146,7 +142,7 @@ def _check_install(install: Values | None, release: Release, problems: Problems)
             )
     elif not install.get("disk"):
         problems.error("machine.install", "requires disk or diskSelector")
-    if uses_uki_cmdline(release) and install.get("extraKernelArgs") and install.get("grubUseUKICmdline"):
+    if talos_features.uses_uki_cmdline(release) and install.get("extraKernelArgs") and install.get("grubUseUKICmdline"):
         problems.error(
             "machine.install.extraKernelArgs", "has no effect while grubUseUKICmdline is true; set only one of them"
         )
@@ -237,9 +233,17 @@ def _check_extensions(machine: Values, problems: Problems) -> None:
         problems.warn("machine.install.extensions", "is deprecated; build the extensions into the boot image")
 
 
+def check_roles(location: str, roles: list[str], problems: Problems) -> None:
+    valid = (*_ROLES, *(_NEWER_ROLES if talos_features.has_verifier_and_meta_roles(problems.release) else ()))
+    for role in roles:
+        if role not in valid:
+            problems.error(f"{location}:", "is not a Talos API role", value=role)
+
+
 def _check_features(features: Values, kind: str, release: Release, problems: Problems) -> None:
     dns = features.get("hostDNS") or {}
-    if checks_host_dns_forwarding(release) and dns.get("forwardKubeDNSToHost") and not dns.get("enabled"):
+    lacks_host_dns = dns.get("forwardKubeDNSToHost") and not dns.get("enabled")
+    if lacks_host_dns and talos_features.checks_host_dns_forwarding(release):
         problems.error("machine.features.hostDNS.forwardKubeDNSToHost", "requires hostDNS.enabled")
     access = features.get("kubernetesTalosAPIAccess") or {}
     if access.get("enabled"):
@@ -247,7 +251,7 @@ def _check_features(features: Values, kind: str, release: Release, problems: Pro
             problems.error("machine.features.kubernetesTalosAPIAccess", "is allowed only on control plane nodes")
         roles = access.get("allowedRoles", [])
         check_roles("machine.features.kubernetesTalosAPIAccess.allowedRoles", roles, problems)
-        if not always_uses_rbac(release) and features.get("rbac") is False:
+        if not talos_features.always_uses_rbac(release) and features.get("rbac") is False:
             problems.error("machine.features.kubernetesTalosAPIAccess", "requires rbac")
     if (algorithm := features.get("nodeAddressSortAlgorithm", "").lower()) not in ("", "v1", "v2"):
         problems.error("machine.features.nodeAddressSortAlgorithm", "must be v1 or v2", value=algorithm)

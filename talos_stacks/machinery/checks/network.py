@@ -15,6 +15,7 @@ from talos_stacks.machinery.checks.problems import (
     is_address,
     is_prefix,
     is_subnet_filter,
+    require_fields,
     require_name,
 )
 from talos_stacks.machinery.go_formats import parse_go_url
@@ -54,8 +55,7 @@ def check_vip(values: Values, problems: Problems) -> None:
 
 def _check_hcloud_vip(values: Values, problems: Problems) -> None:
     check_vip(values, problems)
-    if not values.get("apiToken"):
-        problems.error("apiToken", "is missing")
+    require_fields("apiToken")(values, problems)
 
 
 def _check_static_host(values: Values, problems: Problems) -> None:
@@ -96,8 +96,7 @@ def _check_resolver(values: Values, problems: Problems) -> None:
 
 
 def check_dhcp(values: Values, problems: Problems) -> None:
-    if not values.get("name"):
-        problems.error("name", "is missing")
+    require_name(values, problems)
     with_duid = values.get("clientIdentifier") == "duid"
     if bool(values.get("duidRaw")) != with_duid:
         problems.error("", "duidRaw and clientIdentifier: duid must be set together", "clientIdentifier")
@@ -169,9 +168,7 @@ def _check_http_probe(values: Values, problems: Problems) -> None:
 
 
 def _check_probe(values: Values, target: str, problems: Problems) -> None:
-    for key in ("name", target):
-        if not values.get(key):
-            problems.error(key, "is missing")
+    require_fields("name", target)(values, problems)
     check_not_negative(values, problems, "timeout", "interval", "failureThreshold")
 
 
@@ -250,9 +247,7 @@ def _check_alias(values: Values, problems: Problems) -> None:
 
 
 def _check_bgp(values: Values, problems: Problems) -> None:
-    for key in ("name", "localASN"):
-        if not values.get(key):
-            problems.error(key, "is missing")
+    require_fields("name", "localASN")(values, problems)
     if ":" in values.get("routerID", ""):
         problems.error("routerID", "must be an IPv4 address")
     neighbors = values.get("neighbors", ())

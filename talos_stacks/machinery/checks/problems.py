@@ -135,8 +135,8 @@ def is_subnet_filter(text: str) -> bool:
 
 
 def has_port(text: str) -> bool:
-    host, colon, port = text.rpartition(":")
-    return bool(colon and port is not None and (":" not in host or (host.startswith("[") and host.endswith("]"))))
+    host, colon, _ = text.rpartition(":")
+    return bool(colon and (":" not in host or (host.startswith("[") and host.endswith("]"))))
 
 
 def is_subdomain(name: str) -> bool:

@@ -19,11 +19,7 @@ from talos_stacks.machinery.checks.problems import (
 )
 from talos_stacks.machinery.go_formats import parse_byte_size, parse_go_url
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
-from talos_stacks.machinery.releases.talos_features import (
-    checks_only_pem_encoding,
-    warns_about_image_patterns,
-    warns_about_pattern_registries,
-)
+from talos_stacks.machinery.releases import talos_features
 from talos_stacks.machinery.values import get
 
 _WATCHDOG_MINIMUM = 10
@@ -67,7 +63,7 @@ def _check_registry_tls(values: Values, problems: Problems) -> None:
         problems.error("ca", problem)
     identity = values.get("clientIdentity")
     if identity is not None:
-        is_pem_only = checks_only_pem_encoding(problems.release)
+        is_pem_only = talos_features.checks_only_pem_encoding(problems.release)
         cert, key = identity.get("cert", ""), identity.get("key", "")
         if problem := blocks_problem(cert, "CERTIFICATE") if is_pem_only else certificate_problem(cert):
             problems.error("clientIdentity.cert", problem)
@@ -115,8 +111,7 @@ def _check_oom(values: Values, problems: Problems) -> None:
 
 
 def _check_watchdog(values: Values, problems: Problems) -> None:
-    if not values.get("device"):
-        problems.error("device", "is missing")
+    require_fields("device")(values, problems)
     check_at_least(values, problems, "timeout", _WATCHDOG_MINIMUM)
 
 
@@ -138,7 +133,7 @@ def _check_image_rule(rule: Values, problems: Problems) -> None:
     image = rule.get("image", "")
     if not image:
         problems.error("image", "is missing")
-    if warns_about_image_patterns(problems.release):
+    if talos_features.warns_about_image_patterns(problems.release):
         _check_image_pattern(image, problems)
     verifiers = [key for key in ("keyless", "publicKey") if key in rule]
     actions = [key for key in ("skip", "deny") if rule.get(key)]
@@ -158,7 +153,7 @@ def _check_image_pattern(image: str, problems: Problems) -> None:
         problems.warn("image", "contains @, but patterns match only the registry and repository, not a digest")
     if ":" in image.partition("/")[2]:
         problems.warn("image", "contains :, but patterns match only the registry and repository, not a tag")
-    if warns_about_pattern_registries(problems.release):
+    if talos_features.warns_about_pattern_registries(problems.release):
         if image and _matches_nothing(image):
             problems.warn("image", "matches no image; images are matched by full name, such as docker.io/library/nginx")
     elif "/" not in image and image not in ("*", ""):

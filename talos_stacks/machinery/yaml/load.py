@@ -15,36 +15,7 @@ from talos_stacks.machinery.errors import ConfigError, ConfigProblem
 from talos_stacks.machinery.values import NonStringKeyMap
 from talos_stacks.machinery.yaml.composer import alias_of, compose
 from talos_stacks.machinery.yaml.emit import Verbatim, format_scalar
-from talos_stacks.machinery.yaml.resolve import (
-    PLAIN,
-    STRING,
-    is_null,
-    line,
-    node_error,
-    resolve_scalar,
-    scalar_value,
-    text_of,
-)
-
-__all__ = [
-    "PLAIN",
-    "STRING",
-    "MappingNode",
-    "Node",
-    "ScalarNode",
-    "SequenceNode",
-    "alias_of",
-    "compose",
-    "duplicate_keys",
-    "is_merge",
-    "is_null",
-    "line",
-    "load",
-    "map_of",
-    "scalar_value",
-    "text_of",
-    "value_of",
-]
+from talos_stacks.machinery.yaml.resolve import PLAIN, is_null, line, node_error, resolve_scalar, scalar_value, text_of
 
 
 def duplicate_keys(node: MappingNode, path: Path = ()) -> list[ConfigProblem]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.machinery.releases.talos_features import enrolls_secure_boot_keys
+from talos_stacks.topology.network import Loss
 from talos_stacks.topology.platforms.proxmox.settings import (
     ProxmoxNode,
     ProxmoxSettings,
@@ -13,7 +14,6 @@ from talos_stacks.topology.platforms.proxmox.settings import (
     serial_of,
     starts_with_letter,
 )
-from talos_stacks.topology.quorum import Loss
 from talos_stacks.topology.topology import Topology
 
 _CONTROLPLANE_MEMORY = 2048
