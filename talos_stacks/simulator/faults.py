@@ -111,7 +111,6 @@ class Faults:
         return name in self._active.get(machine, {})
 
     def value(self, machine: str, name: str, argument: str) -> float:
-        """Return an argument of a fault, or 0 if the fault is not active."""
         return float(self._active.get(machine, {}).get(name, {}).get(argument, 0))
 
     def active(self, machine: str) -> dict[str, dict[str, float]]:

@@ -245,7 +245,6 @@ class Journal:
         return [entry for entry in self.entries if entry["event"] == JournalEvent.VIOLATION]
 
     def events(self, event: JournalEvent, machine: str | None = None) -> list[Entry]:
-        """Return the entries of one event type, for one machine or for all."""
         return [e for e in self.entries if e["event"] == event and machine in (None, e["machine"])]
 
     def _write(self, fields: dict[str, object]) -> None:

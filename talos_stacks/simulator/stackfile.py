@@ -357,7 +357,6 @@ class StackFile:
             raise StackError(str(error)) from None
 
     def _architecture(self, node: Mapping[str, Any]) -> str:
-        """Return the architecture of a node's image, or else the stack's, or else ""."""
         return str(self._image(node).get("architecture") or self.cluster.get("architecture") or "")
 
     def _image(self, node: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -413,7 +412,6 @@ def _valid_nodes(nodes: Any) -> list[Mapping[str, Any]]:
 
 
 def _as_list(value: Any) -> list[str]:
-    """Return a single address or a dual-stack pair as a list."""
     return [str(item) for item in (value if isinstance(value, list) else [value]) if item]
 
 

@@ -34,7 +34,6 @@ def current(vm: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def merged(vm: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the configuration with the pending values in place of the current ones."""
     return {**current(vm), **_pending(vm)}
 
 

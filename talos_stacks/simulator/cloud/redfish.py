@@ -68,7 +68,6 @@ class Systems(AbstractSystemsDriver):  # type: ignore[misc]
             self._call(machine.power_on() if is_off else machine.power_off())
 
     def get_boot_device(self, identity: str) -> str:
-        """Return Cd or Hdd."""
         return "Cd" if self._machine(identity).prefers_cd else "Hdd"
 
     def set_boot_device(self, identity: str, boot_source: str) -> None:

@@ -384,7 +384,6 @@ def _page(api: str, key: str, entries: list[Any] | dict[str, Any], query: _Query
 
 
 def inventory_store(run: Run) -> Store:
-    """Return the fake provider's inventory for a lab."""
     return Store("scaleway", ("things",), run.folder / "scaleway.json")
 
 

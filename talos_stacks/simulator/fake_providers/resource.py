@@ -118,7 +118,6 @@ class Provider:
 
 
 def by_token(*resources: Any) -> dict[str, Any]:
-    """Index resources by the token of their schema."""
     return {resource.schema.token: resource for resource in resources}
 
 

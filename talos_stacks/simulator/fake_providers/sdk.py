@@ -33,7 +33,6 @@ _UNIONS = (typing.Union, types.UnionType)
 
 
 def plugin_version(sdk: types.ModuleType) -> str:
-    """Return the version of the plugin that an SDK was generated for."""
     return str(json.loads((resources.files(sdk) / "pulumi-plugin.json").read_text(encoding="utf-8"))["version"])
 
 

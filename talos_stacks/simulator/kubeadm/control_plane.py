@@ -99,7 +99,6 @@ class KubeadmControlPlane(ControlPlaneProcesses):
         self._admin_tls = client_context(authority.crt, client)
 
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
-        """Return the arguments from the component's manifest."""
         return self.pods[name].arguments(self._root, self.address)
 
     def admin_tls(self) -> ssl.SSLContext:

@@ -64,7 +64,6 @@ class KubeadmHost:
 
     @property
     def token(self) -> str:
-        """The token that was passed to ``kubeadm join``."""
         return self._site.token
 
     def servers(self) -> Sequence[tuple[str, int]]:

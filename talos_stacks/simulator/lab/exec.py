@@ -88,7 +88,6 @@ def hints_for_lab(stack: str, project: Path) -> Iterator[None]:
 
 
 def uses_real_plugins() -> bool:
-    """Return whether LAB_PLUGINS=real selects the user's own plugins."""
     return is_enabled("LAB_PLUGINS")
 
 
@@ -154,7 +153,6 @@ def missing_real_plugins() -> list[str]:
 
 
 def user_plugin_folder() -> Path:
-    """Return the plugin folder in the user's own Pulumi home."""
     return Path(os.environ.get("PULUMI_HOME") or Path.home() / ".pulumi") / "plugins"
 
 

@@ -85,7 +85,6 @@ def is_deployed(run: Run) -> bool:
 
 
 def has_changes(entries: list[journal.Entry]) -> bool:
-    """Return whether journal entries show a change to a machine."""
     return any(entry["event"] in _CHANGES for entry in entries)
 
 

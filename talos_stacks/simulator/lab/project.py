@@ -164,7 +164,6 @@ def _importing_parts(cluster: Any) -> Iterator[dict[str, Any]]:
 
 
 def _server_ids(stack: StackFile, run: Run) -> set[str]:
-    """Return the IDs of the servers in the lab's cloud."""
     inventory = Store(stack.platform, ("things",), run.folder / f"{stack.platform}.json").read()["things"]
     return {_without_zone(resource_id) for resource_id, entry in inventory.items() if entry["kind"] == "server"}
 

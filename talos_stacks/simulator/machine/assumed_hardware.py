@@ -43,7 +43,6 @@ _RESERVE = 4 * GIB  # for the partition table and the boot partitions
 
 
 def fit_disk(selector: str, disk: Disk, *, is_system: bool) -> Disk | None:
-    """Return a variant of a disk that the selector matches."""
     return _fit(selector, disk, lambda variant: variant.matches(selector, is_system=is_system))
 
 
@@ -58,7 +57,6 @@ def new_disk(selector: str, others: Sequence[Disk]) -> Disk | None:
 
 
 def fit_port(selector: str, port: Port) -> Port | None:
-    """Return a variant of a port that the selector matches."""
     return _fit(selector, port, lambda variant: variant.matches(selector))
 
 

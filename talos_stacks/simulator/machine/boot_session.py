@@ -214,7 +214,6 @@ class BootSession:
         return self.simulation.running_nodes(self.settings.cluster_key)
 
     def control_planes(self) -> Iterator[NodeView]:
-        """Yield the running control plane nodes of this machine's cluster."""
         return (peer for peer in self.peers() if peer.settings.is_control_plane)
 
     async def run(self, boot: Callable[[Self], Coroutine[Any, Any, None]]) -> str:

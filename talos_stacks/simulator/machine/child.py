@@ -82,7 +82,6 @@ class ChildProcess:
         await self.wait()
 
     def kill_nowait(self) -> None:
-        """Send SIGKILL without waiting for the process to exit."""
         self._signal(signal.SIGKILL)
 
     def _signal(self, number: signal.Signals) -> None:

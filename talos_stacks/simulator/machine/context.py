@@ -132,7 +132,6 @@ def has_route(source: NodeView, target: NodeView) -> bool:
 
 
 def can_reach(source: NodeView, target: NodeView, port: int) -> bool:
-    """Return whether the source has a route to the target, and passes its firewall."""
     return has_route(source, target) and can_connect(source, target, port)
 
 

@@ -119,7 +119,6 @@ async def _set_cordoned(session: BootContext, *, cordoned: bool) -> bool:
 
 
 async def patch_node(session: BootContext, patch: Mapping[str, Any]) -> bool:
-    """Send a merge patch for the machine's Node, and return whether it was accepted."""
     response = await _request(session, f"/api/v1/nodes/{session.hostname}", "PATCH", patch)
     return response is not None and response.status == 200
 

@@ -65,7 +65,6 @@ class EtcdClient:
         await self.call("/v3/cluster/member/promote", {"ID": str(member)})
 
     async def set_peer_urls(self, member: int, peer_urls: Sequence[str]) -> None:
-        """Replace the peer URLs of a member."""
         await self.call("/v3/cluster/member/update", {"ID": str(member), "peerURLs": list(peer_urls)})
 
     async def remove(self, member: int) -> None:
@@ -180,7 +179,6 @@ class EtcdClient:
 
 
 def to_base64(value: str) -> str:
-    """Encode text in base64, as the gateway expects for bytes fields."""
     return base64.b64encode(value.encode()).decode()
 
 

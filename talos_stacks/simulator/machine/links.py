@@ -97,7 +97,6 @@ def addresses(documents: Sequence[Document]) -> tuple[str, ...]:
 
 
 def loopback_addresses(documents: Sequence[Document]) -> tuple[str, ...]:
-    """Return the static addresses of the loopback link, without prefix lengths."""
     links = (link for link in declared(documents) if link.name == _LOOPBACK)
     return tuple(bare_address(address) for link in links for address in link.addresses)
 
@@ -116,7 +115,6 @@ def select_addresses(candidates: Collection[str], subnets: Iterable[str]) -> lis
 
 
 def vips(documents: Sequence[Document]) -> tuple[str, ...]:
-    """Return the VIPs that the control plane nodes share."""
     current = (document.get("name") for document in documents if document.get("kind") == "Layer2VIPConfig")
     return tuple(str(ip) for ip in (*(link.vip for link in declared(documents)), *current) if ip)
 

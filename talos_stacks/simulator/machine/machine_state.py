@@ -53,7 +53,6 @@ class MachineState(PoweredMachine):
         return chosen or BootEntry("", version, schematic, cmdline=self._image_cmdline(schematic))
 
     def iso_entry(self, version: str, schematic: str) -> BootEntry:
-        """Return the entry of an ISO from the Image Factory."""
         return BootEntry("", version, schematic, cmdline=self._image_cmdline(schematic, is_iso=True))
 
     def _image_cmdline(self, schematic: str, *, is_iso: bool = False) -> tuple[str, ...]:

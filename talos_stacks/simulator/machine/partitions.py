@@ -54,12 +54,10 @@ class Partition:
 
     @property
     def path(self) -> str:
-        """The device path."""
         return f"{self.disk}{'p' if self.disk[-1].isdigit() else ''}{self.number}" if self.number else self.disk
 
     @property
     def format(self) -> str:
-        """The format that probing finds."""
         return "luks" if self.is_encrypted else self.filesystem
 
 
@@ -127,7 +125,6 @@ class Partitions:
         self._all = [partition for partition in self if partition.label not in labels]
 
     def wipe_disks(self, disks: Collection[str]) -> None:
-        """Delete everything on some disks."""
         self._all = [partition for partition in self if partition.disk not in disks]
 
 
@@ -238,7 +235,6 @@ def install_selector(settings: Settings) -> str:
 
 
 def has_legacy_selector(settings: Settings) -> bool:
-    """Return whether ``machine.install.diskSelector`` selects the disk."""
     return "diskSelector" in section(settings.machine.get("install")) and not any(settings.kind(UNATTENDED))
 
 

@@ -130,7 +130,6 @@ class Settings:
 
     @property
     def endpoint_url(self) -> str:
-        """The URL of the cluster endpoint."""
         return str(section(self.cluster.get("controlPlane")).get("endpoint", ""))
 
     @cached_property
@@ -143,12 +142,10 @@ class Settings:
 
     @property
     def installer(self) -> str:
-        """The installer image, or an empty string."""
         return str(section(self.machine.get("install")).get("image", ""))
 
     @cached_property
     def kubernetes_version(self) -> str:
-        """The kubelet's version, from its image."""
         image = str(section(self.machine.get("kubelet")).get("image", ""))
         return ImageRef.parse(image).tag or "v1.36.2"
 
@@ -255,7 +252,6 @@ class Settings:
         return (document for document in self.documents if document.get("kind") == kind)
 
     def document(self, kind: str) -> Document:
-        """Return the document of a kind that has no name, or an empty mapping."""
         return next(self.kind(kind), {})
 
     def secrets(self) -> tuple[str, ...]:

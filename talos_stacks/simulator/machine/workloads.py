@@ -116,7 +116,6 @@ class Operator(ABC):
 
 
 def controller(api_version: str, kind: str, name: str) -> Object:
-    """Return the owner reference to a controller."""
     return {"apiVersion": api_version, "kind": kind, "name": name, "uid": _stable_id(kind, name), "controller": True}
 
 
@@ -125,7 +124,6 @@ def condition(kind: str, *, is_true: bool) -> Object:
 
 
 def _stable_id(*parts: object) -> str:
-    """Return a UUID that depends only on the arguments."""
     return str(uuid.uuid5(uuid.NAMESPACE_OID, repr(parts)))
 
 

@@ -58,7 +58,6 @@ class Machine(Resource):
         self._store = store
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Return the inputs, with the address that the machine has or will get."""
         return {"address": state["address"] if state else UNKNOWN, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
@@ -83,7 +82,6 @@ class Machine(Resource):
         return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Cut the power and remove the machine."""
         await self._machines.delete(_uuid_of(resource_id))
 
 

@@ -88,7 +88,6 @@ def _server(node: Mapping[str, Any], reused_port: str | None, subnet: str | None
 
 
 def _address_attributes(addresses: Any) -> dict[str, Any]:
-    """Return the inventory attributes for one address, or for a dual-stack pair."""
     return dict(zip(("address", "second"), _as_list(addresses), strict=False))
 
 

@@ -119,7 +119,6 @@ class FloatingIpAssociate(OpenStackResource):
         return {"fixedIp": inventory[state["portId"]]["address"]}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a port whose subnet has no route to the external network."""
         subnet = next(used for used in inventory[planned["portId"]]["uses"] if inventory[used]["kind"] == "subnet")
         if not inventory[subnet].get("routed") and not dependents(inventory, subnet, "router interface"):
             raise ProviderError(f"external network is not reachable from subnet {subnet}")
@@ -193,7 +192,6 @@ class Monitor(OpenStackResource):
     cloud_defaults = MappingProxyType({"maxRetriesDown": 3, "tenantId": PROJECT})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject a timeout that is longer than the interval between probes."""
         is_too_long = inputs["timeout"] > inputs["delay"]
         return [Failure("timeout", "timeout: must be no longer than delay")] if is_too_long else []
 

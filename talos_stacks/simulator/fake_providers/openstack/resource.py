@@ -49,7 +49,6 @@ class OpenStackResource(CloudResource):
         return None if await super().read(resource_id, state) is None else self._read(resource_id, state)
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
-        """Read a resource without a previous state."""
         _, state = await super().import_resource(resource_id)
         return resource_id, dict.fromkeys(self.unread) | self._read(resource_id, state)
 

@@ -76,7 +76,6 @@ class PciMapping(ProxmoxResource):
     replaced_by = frozenset({"name"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject a device id that is not a vendor:device pair."""
         failures = []
         for index, device in enumerate(inputs["maps"] if isinstance(inputs["maps"], list) else []):
             if device["id"] is not UNKNOWN and not _DEVICE.fullmatch(device["id"]):
@@ -84,7 +83,6 @@ class PciMapping(ProxmoxResource):
         return failures
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        """Fill in the default."""
         return {"mediatedDevices": False, **inputs}
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
@@ -115,5 +113,4 @@ class PciMapping(ProxmoxResource):
 
 
 def _devices(planned: Properties) -> dict[str, int]:
-    """Count the devices behind a mapping on each host."""
     return dict(Counter(device["node"] for device in planned["maps"]))

@@ -161,7 +161,6 @@ def stop(vm: dict[str, Any], *, is_forced: bool = True) -> None:
 
 
 def ha_state(vm: Mapping[str, Any]) -> str:
-    """Return the state of the VM's HA resource, or an empty string."""
     return "started" if vm.get("ha") is True else str(vm.get("ha") or "")
 
 
@@ -224,7 +223,6 @@ def has_quorum(state: State) -> bool:
 
 
 def check_online(state: State, host: str) -> None:
-    """Raise the provider's error for a request to a host that is down."""
     if not is_online(state, host):
         raise ProviderError(f"received an HTTP {NO_ROUTE_STATUS} response - Reason: {NO_ROUTE}")
 

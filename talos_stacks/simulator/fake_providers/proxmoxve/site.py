@@ -246,7 +246,6 @@ def _declared_shared() -> frozenset[str]:
 
 
 def _values_of(key: str, value: object) -> Iterator[str]:
-    """Yield each value that a key has in a part of a stack file."""
     return (item for item in values_under(key, value) if isinstance(item, str))
 
 

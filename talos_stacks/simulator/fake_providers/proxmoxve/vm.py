@@ -36,7 +36,6 @@ class Vm(ProxmoxResource):
         self._storage_locks = StorageLocks()
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject what the provider's validators and Proxmox VE reject."""
         return vm_rules.check(inputs)
 
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:

@@ -168,7 +168,6 @@ def read_disks(state: Properties, current: list[Properties]) -> list[Properties]
 
 
 def imported_disks(current: list[Properties]) -> list[Properties]:
-    """Return all disks, as an import reads them."""
     return [{**_READ_DEFAULTS, **disk} for disk in current]
 
 

@@ -30,7 +30,6 @@ def is_owned(vm: Mapping[str, Any], disk: Mapping[str, Any]) -> bool:
 
 
 def attached(vm: Mapping[str, Any]) -> dict[str, Disk]:
-    """Return the disks that are in effect, by interface."""
     return {disk["interface"]: disk for disk in vm["has"]["disks"]}
 
 
@@ -142,7 +141,6 @@ def _put(vm: Entry, interface: str, disk: Disk | None) -> None:
 
 
 def check_exists(vm: Mapping[str, Any], disk: Mapping[str, Any]) -> None:
-    """Raise ApiError if a move has deleted a disk's volume."""
     if volume_id(disk) in vm.get("deletedVolumes", ()):
         raise ApiError(f"volume '{volume_id(disk)}' does not exist")
 

@@ -55,7 +55,6 @@ class LoadBalancer(ScalewayResource):
         return planned | {"privateNetworks": state["privateNetworks"]} if state and old == new else planned
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Attach the reserved address."""
         network, address = (get(planned, "privateNetworks", 0, key) for key in ("privateNetworkId", "ipamIds"))
         return {"address": attach(address, network, resource_id, inventory)}
 
@@ -100,7 +99,6 @@ class Backend(ScalewayResource):
         return {"servers": planned.get("serverIps") or [], "port": planned["forwardPort"]}
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
-        """Check the servers' health on the forwarded port, unless another one is set."""
         return {"healthCheckPort": planned.get("healthCheckPort") or planned["forwardPort"]}
 
 

@@ -58,7 +58,6 @@ class PrivateNetwork(ScalewayResource):
         return self._cloud.generate_id({"region": planned["region"]})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
-        """Reject a subnet that overlaps another network of the VPC."""
         cidr = ipaddress.ip_network(planned["ipv4Subnet"]["subnet"])
         for other in dependents(inventory, planned["vpcId"], self.kind):
             if other is not inventory.get(resource_id) and cidr.overlaps(ipaddress.ip_network(other["cidr"])):
@@ -128,7 +127,6 @@ def booked_addresses(network: str, inventory: Inventory, resource_id: str) -> se
 
 
 def private_ips(reservations: Iterable[str | None], inventory: Inventory) -> list[Properties]:
-    """Return the output ``privateIps`` of a resource that has these reservations."""
     return [{"id": address, "address": inventory[address]["address"]} for address in reservations if address]
 
 

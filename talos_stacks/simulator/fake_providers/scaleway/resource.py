@@ -57,7 +57,6 @@ class ScalewayResource(CloudResource):
         return resource_id, created | self._reported(resource_id)
 
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
-        """Return the state with the values that the cloud has now."""
         return None if await super().read(resource_id, state) is None else state | self._reported(resource_id)
 
     def adjust_imported_inputs(self, inputs: Properties, state: Properties) -> Properties:
@@ -111,7 +110,6 @@ def is_visible(resource_id: str, location: str) -> bool:
 
 
 def uuid_of(resource_id: str) -> str:
-    """Return an id without its zone or region."""
     return resource_id.rpartition("/")[2]
 
 
@@ -128,5 +126,4 @@ def with_bare_ids(key: str) -> Callable[[Value], Value]:
 
 
 def mac(resource_id: str) -> str:
-    """Return the MAC address of a resource in a private network."""
     return "02:00:00:" + ":".join(uuid_of(resource_id)[index : index + 2] for index in (0, 2, 4))

@@ -48,7 +48,6 @@ class PlacementGroup(ScalewayResource):
 
 
 def _check_room(group: str, inventory: Inventory) -> None:
-    """Raise ProviderError if a group cannot take another Instance."""
     if sum(entry.get("group") == group for entry in inventory.values()) >= _CAPACITY:
         raise ProviderError(f"placement group {inventory[group]['name']} already has {_CAPACITY} Instances")
 
@@ -76,7 +75,6 @@ class InstanceServer(ScalewayResource):
     enums = ("bootType",)
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
-        """Reject what the provider rejects."""
         failures = []
         if ("image" in inputs) == bool(get(inputs, "rootVolume", "volumeId")):
             failures.append(Failure("image", "image: set either image or rootVolume.volumeId"))
@@ -287,7 +285,6 @@ class PrivateNic(ScalewayResource):
         return {"address": attach(planned["ipamIpIds"][0], planned["privateNetworkId"], resource_id, inventory)}
 
     def new_id(self, planned: Properties) -> str:
-        """Return the Instance's id with that of the NIC."""
         return f"{planned['serverId']}/{uuid_of(super().new_id(planned))}"
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:

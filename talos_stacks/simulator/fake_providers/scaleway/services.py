@@ -172,11 +172,9 @@ class Privilege(ScalewayResource):
     constants = MappingProxyType({"permissionStatus": "synced"})
 
     def new_id(self, planned: Properties) -> str:
-        """Return the instance's id with the names of the database and the user."""
         return f"{planned['instanceId']}/{planned['databaseName']}/{planned['userName']}"
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
-        """Return the permission that is in effect."""
         return {"effectivePermission": planned["permission"]}
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
@@ -231,7 +229,6 @@ class Namespace(ScalewayResource):
     computed = ("endpoint",)
 
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
-        """Return the endpoint to push images to."""
         return {"endpoint": f"rg.{planned['region']}.scw.cloud/{planned['name']}"}
 
 

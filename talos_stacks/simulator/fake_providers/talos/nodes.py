@@ -86,7 +86,6 @@ class ConfigurationApply(Resource):
         return planned
 
     async def delete(self, resource_id: str, state: Properties) -> None:
-        """Reset the node if ``onDestroy`` requests it."""
         if get(state, "onDestroy", "reset") is True:
             await _reset(state)
 

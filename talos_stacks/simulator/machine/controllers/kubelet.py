@@ -113,7 +113,6 @@ class StaticPods:
                 self._poll = session.spawn(self._poll_later())
 
     async def replaced(self, name: str, pod: Pod | None) -> None:
-        """Wait until the kubelet has a different pod of this name."""
         async with self._replaced:
             await self._replaced.wait_for(lambda: self.polled.get(name) != pod)
 
@@ -179,7 +178,6 @@ class UserPods:
             self._session.spawn(self._poll_later())
 
     def unready(self) -> list[str]:
-        """Return ``<namespace>/<name>`` of each started pod that is not ready."""
         fails_probes = self._session.fault("static-pod-unready")
         return [name_of(pod.manifest) for pod in self.started.values() if fails_probes or not pod.running]
 

@@ -68,12 +68,10 @@ class ComponentFiles:
             self._write(f"{name}.kubeconfig", kubeconfig.encode())
 
     def encrypt(self, configuration: str) -> None:
-        """Write the API server's EncryptionConfiguration, if there is one."""
         if configuration:
             self._write("encryption.json", configuration.encode())
 
     def write_audit_policy(self, policy: Document) -> str:
-        """Write the API server's audit policy, and return its path."""
         self._write("audit-policy.json", json.dumps(policy).encode())
         return self("audit-policy.json")
 

@@ -236,11 +236,9 @@ class ControlPlane(ControlPlaneProcesses):
         return _COMPONENTS[name](self._session, self._files)
 
     def desired_spec(self, name: str) -> Pod | None:
-        """Return the static pod that the kubelet has for a component."""
         return self._session.static_pods.polled.get(name)
 
     def started(self, name: str, spec: object) -> None:
-        """Track the component's new container."""
         assert isinstance(spec, Pod)  # noqa: S101 - desired_spec returned it
         self._containers[name] = Container(spec, log=self._children[name].output)
 

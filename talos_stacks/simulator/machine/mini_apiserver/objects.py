@@ -101,7 +101,6 @@ class Kind:
 
     @property
     def root(self) -> str:
-        """The path of the group version."""
         return f"/{'apis' if self.group else 'api'}/{self.api_version}"
 
 

@@ -23,7 +23,6 @@ class Operators:
         self._installed = [each for each in (self.rook, self.longhorn, self.postgres) if each.system in systems]
 
     def objects(self, api_version: str, kind: str) -> list[Object]:
-        """Return the objects of one of the KINDS."""
         return [{"apiVersion": api_version, "kind": kind, **obj} for obj in KINDS[api_version, kind][1](self)]
 
     def pods(self) -> Iterator[Object]:

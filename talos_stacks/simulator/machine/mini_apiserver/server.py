@@ -104,7 +104,6 @@ class KubeApi:
             server.close()
 
     async def stop(self) -> None:
-        """Stop gracefully: accept no new connections, and finish the in-flight requests."""
         await self._http.finish(_GRACE)
         self.close()
 

@@ -68,7 +68,6 @@ class ResourceType:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """The plural and singular short names."""
         plural = self.type.partition(".")[0].lower()
         return (plural, singular(plural))
 

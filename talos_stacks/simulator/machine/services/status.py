@@ -72,7 +72,6 @@ class Service:
 
 
 def services(session: ServiceContext) -> tuple[Service, ...]:
-    """Return the current services, sorted by name."""
     return tuple(sorted(_services(session), key=lambda service: service.id))
 
 
