@@ -23,7 +23,6 @@ from talos_stacks.simulator.lab.exec import execute, hints_for_lab
 from talos_stacks.simulator.networking.namespace import NamespaceError
 from talos_stacks.simulator.rehearsal import bringup, report
 from talos_stacks.simulator.rehearsal.report import current_credentials
-from talos_stacks.simulator.rehearsal.restore import rehearse_restore
 from talos_stacks.simulator.run import STACK_NAME, Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
 
@@ -111,7 +110,7 @@ def _rehearse(lab: Selection, from_rev: str, snapshot: str | None, identity: Pat
             return bringup.up(*_lab_and_stack(lab), _print, target=from_rev, verbose=verbose)
         if from_rev:
             raise LabError("--snapshot creates the cluster from the working tree; remove --from-rev")
-        return rehearse_restore(*_lab_and_stack(lab), snapshot, identity, _print, verbose=verbose)
+        return bringup.rehearse_restore(*_lab_and_stack(lab), snapshot, identity, _print, verbose=verbose)
 
 
 def _run(lab: Selection, command: Sequence[str]) -> int:

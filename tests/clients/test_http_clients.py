@@ -11,7 +11,7 @@ import pytest
 from talos_stacks.clients.http_clients import async_client, blocking_client
 from talos_stacks.clients.proxy_rules import proxy_for
 from talos_stacks.lifecycle.images.upload import list_bucket
-from talos_stacks.simulator.lab.certificates import issue_server_certificate
+from talos_stacks.simulator.machine.pki import issue_server_certificate
 from tests.serving import serve_in_thread
 
 EMPTY_BUCKET = b"<ListBucketResult></ListBucketResult>"

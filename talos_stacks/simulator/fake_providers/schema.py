@@ -1,7 +1,6 @@
 """Resource schemas, and the validation of properties against them.
 
-The ``sdk`` module reads the schemas from an installed SDK. Validation rejects unknown properties, wrong types and
-missing required properties.
+The ``sdk`` module reads the schemas from an installed SDK.
 """
 
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,6 @@
 """Serve a fake provider as a Pulumi plugin, over Pulumi's gRPC protocol.
 
-Every failure becomes a one-line error. An unexpected exception is reported by type and location, never by its text,
-which could contain a secret.
+Every failure becomes a one-line error.
 """
 
 # ruff: noqa: N802 - Pulumi's protocol names the methods

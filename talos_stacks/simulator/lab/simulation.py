@@ -53,7 +53,7 @@ def _isolate(run: Run, *stacks: StackFile) -> None:
 
 def _issue_certificate(run: Run, *stacks: StackFile) -> Path:
     """Issue one certificate for all simulated HTTPS services, and return its file, which includes the key."""
-    from talos_stacks.simulator.lab.certificates import issue_server_certificate
+    from talos_stacks.simulator.machine.pki import issue_server_certificate
 
     services = (urlsplit(url).hostname for stack in stacks for url in (stack.factory, stack.cloud_api))
     hosts = dict.fromkeys((*services, *(stack.object_storage for stack in stacks), SCALEWAY_HOST, "127.0.0.1"))

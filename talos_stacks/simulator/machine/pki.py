@@ -1,4 +1,4 @@
-"""Certificates and TLS contexts of simulated machines, issued from the CAs in their configurations."""
+"""Certificates and TLS contexts of simulated machines, from the CAs in their configurations, and of lab services."""
 
 import contextlib
 import hashlib
@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
+from pathlib import Path
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
@@ -14,7 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from talos_stacks.clients.talos.tls import load_identity
 from talos_stacks.machinery import KeyPair, pki
-from talos_stacks.machinery.pki import issue_certificate, subject_name
+from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
 
 CURVE = "prime256v1"
 """The curve for TLS handshakes in the lab. Some systems prefer P-384, which takes fifteen times as long."""
@@ -79,6 +80,27 @@ def issued_by(certificate: bytes, authorities: bytes) -> bool:
 def new_ca(organization: str) -> CertificateAuthority:
     generated = pki.create_ca(ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC), organization)
     return CertificateAuthority(generated.crt.encode(), generated.key.encode())
+
+
+def issue_server_certificate(folder: Path, *hosts: str) -> tuple[Path, Path]:
+    """Create a CA and a server certificate for ``hosts``. Return the paths of the CA bundle and the certificate.
+
+    The bundle has the lab's CA, followed by the system's CAs. The certificate file includes its key. The CA's key is
+    never written. A lab creates its CA at every start, and trusts it through SSL_CERT_FILE.
+    """
+    ca = new_ca("talos-stacks lab")
+    pair = ca.issue("image factory", [SERVER_AUTH], hosts=hosts)
+    server = folder / "factory.pem"
+    server.touch(mode=0o600)
+    server.write_bytes(pair.key + pair.crt)
+    bundle = folder / "ca.pem"
+    bundle.write_bytes(ca.crt + _system_bundle())
+    return bundle, server
+
+
+def _system_bundle() -> bytes:
+    file = ssl.get_default_verify_paths().cafile
+    return Path(file).read_bytes() if file and Path(file).is_file() else b""
 
 
 def server_context(

@@ -22,10 +22,7 @@ class LoadBalancer:
         port: int = KUBERNETES_API_PORT,
         ready: Callable[[str], bool] = lambda _: True,
     ) -> None:
-        """Configure forwarding to ``port`` on the control plane nodes.
-
-        ``ready`` is the health check: whether /readyz passes at an address. Other backends are a last resort.
-        """
+        """``ready`` is the health check: whether /readyz passes at an address. Other backends are a last resort."""
         self._control_planes, self._port, self._ready = tuple(control_planes), port, ready
         self._counter = itertools.count()
         self._servers: list[asyncio.Server] = []

@@ -2,8 +2,10 @@
 
 import os
 import subprocess
+import sys
 import time
 from dataclasses import dataclass, replace
+from pathlib import Path
 from shlex import quote
 
 from talos_stacks.cli.output.pulumi_run import UpdateResult
@@ -17,6 +19,7 @@ from talos_stacks.engine.stack import project_name
 from talos_stacks.engine.statefiles import StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.values import get
+from talos_stacks.project.git_ignore import keep_out_of_git
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import JournalEvent
@@ -73,6 +76,41 @@ def up(run: Run, stack: StackFile, log: Log, snapshot: str = "", *, target: str 
     ):
         rehearsal = _Rehearsal(run, stack, digest_working_tree(stack), log, snapshot, target, verbose)
         return rehearsal.rehearse(NoBase("the cluster was restored from a snapshot") if snapshot else base)
+
+
+def rehearse_restore(
+    run: Run, stack: StackFile, snapshot: str, identity: Path | None, log: Log, *, verbose: bool = False
+) -> int:
+    """Deploy a lab cluster from a real cluster's etcd snapshot. Return 0 if it starts and serves the snapshot's data.
+
+    The decrypted snapshot stays next to the lab's folder until the deployment ends. After that, the lab's etcd holds
+    the same data in plaintext.
+    """
+    if lifecycle.is_running(run):
+        raise LabError(f"{run} is already running; stop it with `talos-stacks lab down --stack {run.stack}` and retry")
+    os.environ["LAB_KUBERNETES"] = "real"  # the mini API server cannot read what a real one wrote
+    run.home.mkdir(parents=True, exist_ok=True)
+    plaintext = run.home / f".{run.stack}.snapshot"
+    plaintext.unlink(missing_ok=True)  # left by a killed rehearsal
+    keep_out_of_git(plaintext)
+    try:
+        _decrypt(stack, snapshot, identity, plaintext)
+        code = up(run, stack, log, snapshot=str(plaintext), verbose=verbose)
+    finally:
+        plaintext.unlink(missing_ok=True)
+    return code or execute(
+        run, [sys.executable, "-P", "-m", "talos_stacks.simulator.rehearsal.canary", str(run.folder / "kubeconfig")]
+    )
+
+
+def _decrypt(stack: StackFile, snapshot: str, identity: Path | None, target: Path) -> None:
+    """Download, verify and decrypt a snapshot. This runs outside the lab, which has no network access."""
+    command = stack.command("etcd", "decrypt", snapshot, str(target))
+    command += ["--identity", str(identity)] if identity else []
+    with terminal_clock.paused():
+        result = subprocess.run(command, stdout=subprocess.DEVNULL, check=False)
+    if result.returncode:
+        raise LabError("nothing was started")
 
 
 @dataclass(frozen=True)

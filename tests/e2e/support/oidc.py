@@ -15,7 +15,7 @@ from pathlib import Path
 
 import httpx
 
-from talos_stacks.simulator.lab.certificates import issue_server_certificate
+from talos_stacks.simulator.machine.pki import issue_server_certificate
 from tests.e2e.support.rehearsal import Rehearsal
 from tests.pipelines.npm import install_locked, or_skip
 

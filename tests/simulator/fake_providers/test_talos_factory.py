@@ -12,7 +12,7 @@ import grpc
 import pytest
 
 from talos_stacks.simulator.fake_providers.talos.provider import Talos
-from talos_stacks.simulator.lab.certificates import issue_server_certificate
+from talos_stacks.simulator.machine.pki import issue_server_certificate
 from tests.simulator.fake_providers.plugin import Plugin, serve
 
 SCHEMATIC = "talos:imageFactory/schematic:Schematic"

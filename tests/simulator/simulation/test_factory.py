@@ -11,7 +11,7 @@ import pytest
 
 from talos_stacks.simulator.image_factory.factory import Factory, serve
 from talos_stacks.simulator.image_factory.images import FORMATS, SchematicError, canonicalize, schematic_id
-from talos_stacks.simulator.lab.certificates import issue_server_certificate
+from talos_stacks.simulator.machine.pki import issue_server_certificate
 
 pytestmark = pytest.mark.slow
 

@@ -4,7 +4,8 @@ A VM's entry has its current configuration in ``has``, in the provider's format.
 
 - ``pending``: disks by interface, and other properties by name, that the next start applies
 - ``unused``: the names or IDs of detached volumes
-- ``snapshots``, ``lock``, ``replication`` (a list of hosts), and ``hung`` for a guest that ignores a shutdown
+- ``snapshots`` (a list of names), ``lock``, ``replication`` (a list of hosts)
+- ``hung``: a guest that ignores a shutdown
 - ``ha``: True or ``started``, or ``stopped``, ``error`` or ``ignored``
 - ``task`` and ``migration``: a task that ends at the time ``ends``, even without a client, or once clients have seen it
   run ``polls`` times. It fails if it has ``error``.

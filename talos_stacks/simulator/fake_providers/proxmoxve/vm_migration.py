@@ -1,7 +1,4 @@
-"""Migrate a VM of the state file, as ``migrate_vm`` and PVE/QemuMigrate.pm in qemu-server 9.2.6 do.
-
-A VM's entry can have ``snapshots``, a list of names, and ``replication``, a list of hosts.
-"""
+"""Migrate a VM of the state file, as ``migrate_vm`` and PVE/QemuMigrate.pm in qemu-server 9.2.6 do."""
 
 import asyncio
 import re

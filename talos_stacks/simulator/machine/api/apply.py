@@ -12,12 +12,7 @@ from talos_stacks.simulator.machine.api.dispatch import Call, has_maintenance_se
 from talos_stacks.simulator.machine.apid import ADMIN
 from talos_stacks.simulator.machine.assumed_hardware import assume_hardware
 from talos_stacks.simulator.machine.boot_session import BootSession
-from talos_stacks.simulator.machine.configuration import (
-    ConfigRejectedError,
-    UnparsableError,
-    needs_reboot,
-    validate_config,
-)
+from talos_stacks.simulator.machine.configuration import ConfigRejectedError, UnparsableError, needs_reboot
 from talos_stacks.simulator.machine.settings import Settings
 
 Mode = Request.Mode
@@ -83,7 +78,7 @@ def _validate(session: BootSession, request: Request) -> tuple[str, Settings, tu
     try:
         text = request.data.decode()
         mode = "metal" if session.hardware.platform == "metal" else "cloud"
-        settings, warnings = validate_config(text, session.entry.version, mode)
+        settings, warnings = configuration.validate_config(text, session.entry.version, mode)
         assume_hardware(session.machine, settings, parse_shared(text, lenient=True))
         _check_install_disk(session, settings)
     except UnicodeDecodeError as error:
