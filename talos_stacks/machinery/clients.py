@@ -87,17 +87,12 @@ def kubeconfig_for(cluster_name: str, endpoint: str, ca_crt: str, name: str, cre
     """Return a kubeconfig with any credentials. Its user and its context are called ``name@cluster_name``."""
     user = f"{name}@{cluster_name}"
     cluster = {"server": endpoint, "certificate-authority-data": encode_pem(ca_crt)}
-    return dump(
-        [
-            {
-                "apiVersion": "v1",
-                "kind": "Config",
-                "clusters": [{"name": cluster_name, "cluster": cluster}],
-                "users": [{"name": user, "user": credentials}],
-                "contexts": [
-                    {"name": user, "context": {"cluster": cluster_name, "namespace": "default", "user": user}}
-                ],
-                "current-context": user,
-            }
-        ]
-    )
+    config = {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "clusters": [{"name": cluster_name, "cluster": cluster}],
+        "users": [{"name": user, "user": credentials}],
+        "contexts": [{"name": user, "context": {"cluster": cluster_name, "namespace": "default", "user": user}}],
+        "current-context": user,
+    }
+    return dump([config])

@@ -54,9 +54,6 @@ class DecodeState:
         release: The Talos release whose schema applies.
         alias_depth: How many aliases enclose the current node. Talos does not report unknown keys inside an alias.
         uncopyable: Whether Talos cannot deep-copy some value. It can then read the document but not patch it.
-        duplicates: Duplicate keys.
-        type_errors: Values of the wrong type.
-        unknown_keys: Unknown keys.
     """
 
     release: Release

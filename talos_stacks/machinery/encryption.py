@@ -47,9 +47,8 @@ def apply_encryption_mode(documents: list[Document], mode: str, bundle: Bundle, 
         return documents
     cluster.pop("secretboxEncryptionSecret", None)
     others = [base for base in documents if base.kind != ENCRYPTION_KIND]
-    if mode == "custom":
-        return others
-    if not encrypts_in_steps(release):  # no such document yet; without a key, Talos uses identity
+    # An older release has no such document. Without a key, it uses identity.
+    if mode == "custom" or not encrypts_in_steps(release):
         return others
     keys = providers_of(bundle)
     plain: dict[str, Any] = {IDENTITY: {}}

@@ -200,14 +200,12 @@ def _parse_user(text: str) -> str:
 
 
 def _parse_host(scheme: str, host: str) -> str:
-    name, colon, port = host, "", ""
     if host.startswith("[") and "[" not in host[1:]:
         name, _, rest = host[1:].rpartition("]")
         _check_ipv6_literal(name, rest)
         return f"[{unquote(name)}]{rest}"
-    first = host.find(":")
     name, colon, port = host.partition(":") if scheme in ("http", "https") else host.rpartition(":")
-    if "[" in host or (first >= 0 and colon and not re.fullmatch("[0-9]*", port)):
+    if "[" in host or (colon and not re.fullmatch("[0-9]*", port)):
         raise ValueError("a URL with a valid host and port")
     bare = _ESCAPED.sub("", host)
     unescaped = unquote(host, errors="surrogateescape")

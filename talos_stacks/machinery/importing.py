@@ -107,20 +107,17 @@ def import_secrets_yaml(text: str, now: datetime | None = None) -> ImportedSecre
         document = secrets_document(text)
     except YamlSyntaxError as error:  # the parser's message may quote a secret
         line = error.problems[0].line
-        raise SecretsImportError(
-            [secrets_finding("", f"is not valid YAML{'' if line is None else f' (line {line})'}", _GENERATE_HINT)]
-        ) from None
+        message = "is not valid YAML" if line is None else f"is not valid YAML (line {line})"
+        raise SecretsImportError([secrets_finding("", message, _GENERATE_HINT)]) from None
     except ConfigError as error:
-        raise SecretsImportError(
-            secrets_finding("", str(problem), _GENERATE_HINT) for problem in error.problems
-        ) from None
+        findings = [secrets_finding("", str(problem), _GENERATE_HINT) for problem in error.problems]
+        raise SecretsImportError(findings) from None
     if "sops" in document:
         raise SecretsImportError([secrets_finding("", "is encrypted with SOPS", "decrypt it with `sops decrypt`")])
     problems: list[ConfigProblem] = []
     secrets = read_tree(document, problems)
-    return validate_secrets(
-        secrets, SECRETS_YAML_PATHS, [secrets_finding("", problem.message, _GENERATE_HINT) for problem in problems], now
-    )
+    errors = [secrets_finding("", problem.message, _GENERATE_HINT) for problem in problems]
+    return validate_secrets(secrets, SECRETS_YAML_PATHS, errors, now)
 
 
 def validate_secrets(
@@ -132,11 +129,7 @@ def validate_secrets(
     used for anything else. Keys must be strong enough and unencrypted, and tokens must be well formed. Empty values
     are skipped.
 
-    Args:
-        secrets: The secrets to import.
-        locations: The name to use in messages for each part of the bundle.
-        errors: Errors that the caller has already found.
-        now: The time at which the CAs must be valid.
+    ``locations`` names each part of the bundle in messages, and ``errors`` are those that the caller has already found.
     """
     findings = list(errors)
     pairs: dict[str, Any] = {
@@ -186,8 +179,10 @@ def _check_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], now
 def _check_expiry(
     authorities: Mapping[str, KeyPair], locations: Mapping[str, str], now: datetime | None
 ) -> Iterator[Finding]:
+    moment = now or datetime.now(UTC)
     for name, pair in authorities.items():
-        if end := _upcoming_expiry(pair, now):
+        end = x509.load_pem_x509_certificate(pair.crt.encode()).not_valid_after_utc
+        if moment < end < moment + _EXPIRY_WARNING_PERIOD:
             message = f"expires on {end:%Y-%m-%d}, within a year"
             yield secrets_finding(locations[f"{name}.crt"], message, "plan to rotate this CA")
 
@@ -218,11 +213,8 @@ def _check_tokens_and_keys(bundle: Bundle, locations: Mapping[str, str]) -> Iter
         yield secrets_finding(locations["bootstrap_token"], message, hint)
     for attribute in ("cluster_secret", "secretbox_encryption_secret"):
         if (value := getattr(bundle, attribute)) and not _has_secret_length(value):
-            message, hint = (
-                f"must be {_SECRET_LENGTH} bytes encoded in base64",
-                "copy it unchanged from the source cluster",
-            )
-            yield secrets_finding(locations[attribute], message, hint)
+            message = f"must be {_SECRET_LENGTH} bytes encoded in base64"
+            yield secrets_finding(locations[attribute], message, "copy it unchanged from the source cluster")
     if bundle.secretbox_encryption_secret and bundle.aescbc_encryption_secret:
         message = "is set together with secrets.secretboxencryptionsecret, but Talos accepts only one of them"
         yield secrets_finding(locations["aescbc_encryption_secret"], message, _MIGRATION_HINT)
@@ -262,20 +254,11 @@ def _ca_problems(pair: KeyPair, now: datetime | None = None) -> Iterator[tuple[s
     elif not _has_issued(certificate, certificate):
         yield f"{subject} is an intermediate CA, which Talos does not support", "use the root CA and its key"
     if certificate.not_valid_after_utc <= moment:
-        yield (
-            f"{subject} expired on {certificate.not_valid_after_utc:%Y-%m-%d}",
-            "rotate the CA on the source cluster first",
-        )
+        end = f"{certificate.not_valid_after_utc:%Y-%m-%d}"
+        yield f"{subject} expired on {end}", "rotate the CA on the source cluster first"
     elif certificate.not_valid_before_utc > moment:
         start = f"{certificate.not_valid_before_utc:%Y-%m-%d}"
         yield f"{subject} is not valid before {start}", "wait until then, or check this computer's clock"
-
-
-def _upcoming_expiry(pair: KeyPair, now: datetime | None = None) -> datetime | None:
-    """Return the expiry time of a CA that expires within a year, otherwise None."""
-    moment = now or datetime.now(UTC)
-    end = x509.load_pem_x509_certificate(pair.crt.encode()).not_valid_after_utc
-    return end if moment < end < moment + _EXPIRY_WARNING_PERIOD else None
 
 
 def _is_same_ca(one: KeyPair, other: KeyPair) -> bool:

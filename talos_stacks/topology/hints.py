@@ -134,8 +134,7 @@ def missing_key_hint(loc: Path, siblings: object, hint: str) -> str:
         talos = read_version(siblings.get("talos"))
         support = SUPPORT.get(talos.contract) if talos else None
         if support:
-            versions = support.kubernetes_range
-            return f"set a version that Talos {talos} supports: {versions}"
+            return f"set a version that Talos {talos} supports: {support.kubernetes_range}"
     return hint
 
 

@@ -111,10 +111,6 @@ def _parse_role(raw: object, info: ValidationInfo) -> str:
     return raw
 
 
-def _parse_custom_role(raw: object) -> str:
-    return _parse_role_name(raw)
-
-
 def _label_value(raw: object) -> str:
     return "" if raw == "" else _parse_label_value(raw)
 
@@ -124,7 +120,7 @@ _parse_label_value = matching(
 )
 _parse_role_name = matching(LABEL, "a valid role name", "use lowercase letters, digits and hyphens")
 RoleName = Annotated[str, PlainValidator(_parse_role), WithJsonSchema({"type": "string", "examples": ["worker"]})]
-CustomRoleName = Annotated[str, *typed(_parse_custom_role, "gpu", LABEL)]
+CustomRoleName = Annotated[str, *typed(_parse_role_name, "gpu", LABEL)]
 Taint = Annotated[str, *with_pattern(_TAINT, "a valid taint", "use NoSchedule or value:NoSchedule", "NoSchedule")]
 
 LabelName = Annotated[str, *with_pattern(_LABEL, "a valid label name", _LABEL_HINT, "example.net/rack")]

@@ -166,7 +166,7 @@ def check_kubespan(machine: Values, cluster: Values, problems: Problems) -> None
     kubespan = get(machine, "network", "kubespan") or {}
     if not kubespan.get("enabled"):
         return
-    if not uses_documents(problems.release):  # otherwise, other documents can provide these and check_whole checks them
+    if not uses_documents(problems.release):  # otherwise, check_cross_document looks for these in other documents
         for key in ("discovery.enabled", "id", "secret"):
             if not get(cluster, *key.split(".")):
                 problems.error("machine.network.kubespan", f"requires cluster.{key}")

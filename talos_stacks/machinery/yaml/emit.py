@@ -31,13 +31,7 @@ _YAML_1_1_BOOLS = frozenset(
 )
 _RESERVED_WORDS = _YAML_1_1_BOOLS | {
     *(word for base in ("true", "false", "null") for word in (base, base.capitalize(), base.upper())),
-    "",
-    "~",
-    "<<",
-    "=",
-    ".nan",
-    ".NaN",
-    ".NAN",
+    *("", "~", "<<", "=", ".nan", ".NaN", ".NAN"),
 }
 _INFINITE = frozenset(sign + word for sign in ("", "+", "-") for word in (".inf", ".Inf", ".INF"))
 _INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+)")

@@ -8,12 +8,7 @@ from talos_stacks.topology.topology import Topology
 
 PLATFORMS: dict[str, PlatformKind] = {
     platform.kind: platform
-    for platform in (
-        bare_metal.PLATFORM,
-        openstack.PLATFORM,
-        proxmox.PLATFORM,
-        scaleway.PLATFORM,
-    )
+    for platform in (bare_metal.PLATFORM, openstack.PLATFORM, proxmox.PLATFORM, scaleway.PLATFORM)
 }
 PROVIDERS = {kind: platform.provider for kind, platform in PLATFORMS.items() if platform.provider}
 """The Pulumi provider of each platform that creates machines."""

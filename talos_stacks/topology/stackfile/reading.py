@@ -17,20 +17,10 @@ from talos_stacks.project import PROJECT, ignored_stack_files, stack_names
 from talos_stacks.project.own_code import reads_config_key
 from talos_stacks.project.shared_files import read_shared_file
 from talos_stacks.topology.loader import cluster_keys
+from talos_stacks.topology.stackfile import syntax
 from talos_stacks.topology.stackfile.layers import Layer, MergedCluster, ValueOrigins, has_extends, merge_cluster
 from talos_stacks.topology.stackfile.placement import keys_outside_parts, misindented_key
-from talos_stacks.topology.stackfile.syntax import (
-    PARTS,
-    InvalidKeysError,
-    Reader,
-    StackFileError,
-    decode_text,
-    is_cluster_key,
-    keys_of,
-    parse_root,
-    short_key,
-    yaml_errors,
-)
+from talos_stacks.topology.stackfile.syntax import PARTS, InvalidKeysError, Reader, StackFileError
 
 _PROJECT_FILE = "Pulumi.yaml"
 _DECLARATION = frozenset(("type", "description", "secret", "items"))
@@ -105,7 +95,7 @@ def read(name: str, folder: Path, *, merge: bool = True) -> StackFileContents:
     try:
         if not path.is_file():
             raise StackFileError(path.name, None, _describe_non_file(path), "replace it with a regular file")
-        with yaml_errors(path.name):
+        with syntax.yaml_errors(path.name):
             own = _read_or_explain(name, path)
     except OSError as error:
         raise StackFileError(path.name, None, f"cannot be read: {error.strerror}", limits.read_hint(error)) from None
@@ -120,7 +110,7 @@ def merge_in_folder(own: Layer, folder: Path) -> MergedCluster:
 def read_clusters(name: str, folder: Path) -> Iterator[MergedCluster]:
     """Yield a stack's clusters in any config namespace, as a user's program may have. Raises StackFileError."""
     for key, value in read(name, folder, merge=False).config.items():
-        if is_cluster_key(key):
+        if syntax.is_cluster_key(key):
             yield merge_in_folder(Layer(path_of(name, folder).name, value), folder)
 
 
@@ -136,7 +126,7 @@ def settings_files(name: str, folder: Path) -> tuple[Path, ...]:
 def project_file_errors(folder: Path, config: Mapping[str, Any]) -> list[Finding]:
     """Report the settings in Pulumi.yaml that have no effect on a stack with this config."""
     try:
-        root, _ = parse_root(_PROJECT_FILE, limits.read_bytes(folder / _PROJECT_FILE))
+        root, _ = syntax.parse_root(_PROJECT_FILE, limits.read_bytes(folder / _PROJECT_FILE))
         return list(_find_ignored_settings(root, config, partial(reads_config_key, folder)))
     except (OSError, ConfigError, StackFileError):  # an inline program needs no such file, and Pulumi validates it
         return []
@@ -152,7 +142,8 @@ def _read_or_explain(name: str, path: Path) -> StackFileContents:
     try:
         return _read(name, path)
     except ConfigError as error:
-        if cause := misindented_key(path.name, decode_text(path.name, path.read_bytes()), error.problems[0].line or 0):
+        text = syntax.decode_text(path.name, path.read_bytes())
+        if cause := misindented_key(path.name, text, error.problems[0].line or 0):
             raise MisplacedKeysError([cause]) from None
         raise
 
@@ -171,8 +162,8 @@ def _with_shared_settings(own: StackFileContents) -> StackFileContents:
 
 
 def _read(name: str, path: Path) -> StackFileContents:
-    root, node = parse_root(path.name, limits.read_bytes(path))
-    top = {key: entry for key, (entry, _) in keys_of(root, node).items()}
+    root, node = syntax.parse_root(path.name, limits.read_bytes(path))
+    top = {key: entry for key, (entry, _) in syntax.keys_of(root, node).items()}
     if misplaced := keys_outside_parts(path.name, root, lambda key: reads_config_key(path.resolve().parent, key)):
         raise MisplacedKeysError(misplaced)
     keys = _config_entries(path, top)
@@ -202,7 +193,7 @@ def _config_entries(path: Path, top: Mapping[str, Entry]) -> dict[str, Entry]:
         raise StackFileError(path.name, config.line, "config must be a map of keys and values")
     entries: dict[str, Entry] = {}
     for child in config.keys if config else ():
-        key = short_key(child.path[-1])
+        key = syntax.short_key(child.path[-1])
         if key in entries:
             raise ConfigError(ConfigProblem(f"duplicate key {PROJECT}:{key}", line=child.line))
         entries[key] = child
@@ -230,7 +221,7 @@ def _find_ignored_settings(root: Entry, stack: Mapping[str, Any], is_read: Calla
     known = cluster_keys(stack["cluster"]).keys if "cluster" in stack else {}
     for entry in (*root.keys, *(config.keys if config else ())):
         written = str(entry.path[-1])
-        key = short_key(written).partition(".")[0]
+        key = syntax.short_key(written).partition(".")[0]
         is_declaration = bool(entry.keys) and all(child.path[-1] in _DECLARATION for child in entry.keys)
         if is_declaration or entry.path == ("name",):
             continue
@@ -239,7 +230,7 @@ def _find_ignored_settings(root: Entry, stack: Mapping[str, Any], is_read: Calla
         else:
             value = entry.get("value") or entry.get("default") or entry
             is_setting = key in known and ("." in written or known[key].resembles(Reader().value(value)))
-            is_ignored = is_setting and not is_read(short_key(written))
+            is_ignored = is_setting and not is_read(syntax.short_key(written))
         if is_ignored:
             message = "has no effect, because Pulumi does not merge it into a stack's settings"
             hint = _FOUNDATION_HINT if key == "foundation" else _CLUSTER_HINT
