@@ -129,7 +129,6 @@ class BringUpSteps:
         return ImportGate(self._topology, self._deployed, self._rollout, self._shared.credentials).hooks
 
     def _add_children(self) -> pulumi.Output[str]:
-        """Register all children, and return the kubeconfig, which comes last."""
         topology = self._topology
         deployed = self._deployed
         registry = self._registry

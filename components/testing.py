@@ -75,7 +75,6 @@ class Monitor(mocks.MockMonitor):
         return info
 
     def RegisterResourceOutputs(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
-        """Keep the outputs if they are the stack's."""
         if urn_type(request.urn) == tokens.STACK:
             self.stack_outputs = rpc.deserialize_properties(request.outputs, keep_unknowns=False)
         return super().RegisterResourceOutputs(request)  # type: ignore[no-untyped-call]
@@ -133,7 +132,6 @@ class ClusterMocks(Mocks):
         self._configs: dict[str, str] = {}  # by address
 
     def new_resource(self, args: MockResourceArgs) -> tuple[str | None, dict[Any, Any]]:
-        """Record a resource, and return its ID and its outputs."""
         self.resources.append(args)
         own_id, own_outputs = self._own.new_resource(args) if self._own else (None, {})
         outputs = {**args.inputs, **self._computed_outputs(args), **own_outputs}

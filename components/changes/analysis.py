@@ -43,7 +43,6 @@ class ChangeRule(Generic[T]):
     """Whether the rule applies as soon as the state has a Membership, whose deletion erases a machine."""
 
     def applies_to(self, state: DeployedState) -> bool:
-        """Return whether the cluster has come far enough for this rule."""
         return state.is_bootstrapped or self.before_bootstrap or (self.guards_memberships and bool(state.memberships))
 
 
@@ -196,7 +195,6 @@ def analyze(change: StackChange, rules: Iterable[ChangeRule[Finding]]) -> list[F
 
 
 def describe(change: StackChange) -> list[str]:
-    """Return the notes about a change."""
     return list(_run(change, NOTES))
 
 

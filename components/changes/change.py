@@ -52,7 +52,6 @@ class StackChange:
 
     @property
     def topology(self) -> Topology:
-        """The desired topology."""
         return self.plan.topology
 
     @cached_property
@@ -75,7 +74,6 @@ class StackChange:
 
     @cached_property
     def pending(self) -> PendingChanges:
-        """What differs between the state and the stack file."""
         return PendingChanges(self.topology, self.state, self.render_text, self.platform.assigns_addresses)
 
     def is_repair(self, node: Node, setting: str) -> bool:

@@ -62,7 +62,6 @@ class _Switch:
 
     @property
     def action(self) -> str:
-        """What the update does in Kubernetes."""
         actions = []
         if self.removed and self.prunes:
             actions.append(f"deletes {self.removed}")

@@ -132,7 +132,6 @@ def _changes_minor_version(change: StackChange, node: Node) -> bool:
 
 
 def _nodes_by_outdated_version(change: StackChange) -> Mapping[str, list[Node]]:
-    """Group the nodes by each component version that the upgrade replaces."""
     nodes: dict[str, list[Node]] = defaultdict(list)
     for _, node in change.existing_nodes:
         for version in change.pending.outdated_kubernetes(node):

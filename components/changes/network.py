@@ -73,7 +73,6 @@ def check_untried_moves(change: StackChange) -> Iterator[Finding]:
 
 
 def describe_moves(change: StackChange) -> Iterator[str]:
-    """Describe each move, in the order of the update."""
     for move in change.pending.moves:
         yield PlanNote(
             f"{move.node.name} moves from {move.old_address} to {move.new.address} before any other change:"
@@ -204,7 +203,6 @@ def _describe_missing_name(names: list[str]) -> str:
 
 
 def check_subnets(change: StackChange) -> Iterator[Finding]:
-    """Reject a change of the pod or service subnets."""
     network = change.topology.network
     subnets = {"podSubnets": network.pod_subnets, "serviceSubnets": network.service_subnets}
     for old, node in change.control_planes[:1]:

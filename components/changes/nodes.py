@@ -182,7 +182,6 @@ def _name_subject(node: AppliedConfig) -> str:
 
 
 def describe_removals(change: StackChange) -> Iterator[str]:
-    """Describe the removal of each retiring node, in the order of the update."""
     topology, state = change.topology, change.state
     # After a failed removal, the state has only the node's Membership.
     deployed = state.nodes.keys() | (state.memberships - state.unclaimed)
@@ -201,7 +200,6 @@ def describe_removals(change: StackChange) -> Iterator[str]:
 
 
 def _absent(change: StackChange) -> list[AppliedConfig]:
-    """Return the deployed nodes that the topology no longer keeps, sorted by name."""
     later = change.topology.migration.later if change.topology.migration else ()
     names = {node.name for node in (*change.topology.nodes, *later)}
     return [node for name, node in sorted(change.state.nodes.items()) if name not in names]
@@ -241,7 +239,6 @@ def _missing_control_plane(change: StackChange, old: AppliedConfig, total: int) 
 
 
 def _missing(nodes: Sequence[AppliedConfig], description: str) -> Finding:
-    """Return the error for missing nodes that could all retire in one update."""
     verb, entries, them = ("is", "its entry", "it") if len(nodes) == 1 else ("are", "their entries", "them")
     return Finding.at(
         ("nodes",),

@@ -109,7 +109,6 @@ class ClusterUrns:
         return [child_urn(self.cluster, name, tokens.BRING_UP, token) for token in types]
 
     def of_node(self, name: str) -> list[str]:
-        """Return the resources of a node and of its machine."""
         urns = self.in_bring_up(name, *_NODE_TYPES)
         if provider := PLATFORMS[self.platform_kind].provider:
             parents = [f"talos-stacks:{self.platform_kind}:{kind}" for kind in ("Platform", "Node")]

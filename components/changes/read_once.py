@@ -25,7 +25,6 @@ _DEFAULT_DOMAIN = "cluster.local"
 
 
 def check_architecture(change: StackChange) -> Iterator[Finding]:
-    """Warn that a different architecture changes no node."""
     old, new = change.state.architecture, change.topology.architecture
     if old not in ("", new):
         message = f"is not the architecture that the nodes were installed for ({old}), and has no effect on them"
@@ -49,7 +48,6 @@ def check_imported_secrets(change: StackChange) -> Iterator[Finding]:
 
 
 def check_bootstrap_node(change: StackChange) -> Iterator[Finding]:
-    """Warn that a different bootstrap node bootstraps nothing."""
     address, name = change.state.bootstrap_address, change.topology.bootstrap_node
     if name is None or not address:
         return
@@ -60,7 +58,6 @@ def check_bootstrap_node(change: StackChange) -> Iterator[Finding]:
 
 
 def check_recover_from(change: StackChange) -> Iterator[Finding]:
-    """Warn that a snapshot is not restored into a running cluster."""
     bootstrap = change.topology.bootstrap_given
     if bootstrap and bootstrap.recover_from != change.state.recover_from:
         message = "applies only to a new cluster, and this one is already bootstrapped: nothing is restored"
@@ -73,7 +70,6 @@ def check_recover_from(change: StackChange) -> Iterator[Finding]:
 
 
 def describe_kept_secrets(change: StackChange) -> Iterator[str]:
-    """Note that removing ``secrets.importFrom`` generates no new secrets."""
     if change.state.import_from and not change.topology.secrets.import_from:
         yield "this cluster keeps its current machine secrets; no new ones are generated"
 
@@ -101,7 +97,6 @@ class Breakage:
 
 
 def find_breakages(change: StackChange) -> Iterator[Breakage]:
-    """Yield the breaking changes, including reverts."""
     pairs = {node.name: (old, node) for old, node in (*change.control_planes, *change.existing_nodes)}
     for old, node in pairs.values():
         final = None if node.hold else change.render(node)

@@ -165,7 +165,6 @@ def _unused(resource: str) -> str:
 
 
 def describe_encryption_step(change: StackChange) -> Iterator[str]:
-    """Describe what the user must do after this update."""
     control_planes = _compare_providers(change)
     if any(keys.starts_encrypting for keys in control_planes):
         yield (

@@ -121,7 +121,6 @@ def check_unknown_versions(change: StackChange) -> Iterator[Finding]:
 
 
 def describe_upgrades(change: StackChange) -> Iterator[str]:
-    """Describe each distinct upgrade, with the nodes that get it."""
     affected: dict[tuple[str, str], list[Node]] = defaultdict(list)
     for node, old, new in _upgrades(change):
         running, desired = parse_tag(old.version), parse_tag(new.version)
@@ -226,7 +225,6 @@ def check_contract_support(change: StackChange) -> Iterator[Finding]:
 
 
 def describe_contract_raise(change: StackChange) -> Iterator[str]:
-    """Note a raise of the contract."""
     if contract := _proven_raise(change):
         yield f"contract {contract.old} to {contract.new}, as proven by `talos-stacks raise-contract`"
 
@@ -295,7 +293,6 @@ def check_version_changes(change: StackChange) -> Iterator[Finding]:
 
 
 def describe_kept_behavior(change: StackChange) -> Iterator[str]:
-    """Note the old behavior that upgraded nodes keep from this update on."""
     for row in (row for rows in VERSION_CHANGES.values() for row in rows):
         before = change.state.record.kept.get(row.id, ())
         if kept := [name for name in change.observed.kept.get(row.id, ()) if name not in before]:

@@ -61,7 +61,6 @@ class Deletions:
         self._targets = replace_targets()
 
     def of_data(self, resource: StateResource) -> Iterator[Cause]:
-        """Yield why a resource with a type in ``FOUNDATION_DATA`` is deleted."""
         settings = self._settings
         key = resource.name
         if resource.type == tokens.SCALEWAY_BUCKET:
@@ -79,7 +78,6 @@ class Deletions:
                 yield from self._requests(resource, ("database",))
 
     def of_network(self, network: StateResource) -> Iterator[Cause]:
-        """Yield why the foundation gets another private network, or none."""
         wanted = self._settings.network
         yield from self._of_part(network, ("network",), wanted)
         if wanted is None or wanted.id:
@@ -94,7 +92,6 @@ class Deletions:
             yield Cause(("network", "vpc"))
 
     def of_gateway(self) -> Iterator[Cause]:
-        """Yield why the gateway is deleted, or detached from the network."""
         wanted = self._settings.gateway
         gateway = self._state.existing(tokens.SCALEWAY_GATEWAY).get("gateway")
         attachment = self._state.existing(tokens.SCALEWAY_GATEWAY_NETWORK).get("gateway")
@@ -158,7 +155,6 @@ def _bare_id(resource_id: str | None) -> str:
 
 
 def with_protection(opts: pulumi.ResourceOptions, type_token: str, name: str) -> pulumi.ResourceOptions:
-    """Return the options of the registry or a secret."""
     if not is_allowed_by_plan(f"{tokens.FOUNDATION}${type_token}::{name}", as_protected=True):
         return opts
     return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(protect=True, replacement_trigger=_MARK))

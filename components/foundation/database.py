@@ -110,7 +110,6 @@ class Database(pulumi.ComponentResource):
         return {"ip_net": f"{address}/{network.subnet.prefixlen}"} if address else {"enable_ipam": True}
 
     def _secret_id(self) -> pulumi.Output[str]:
-        """Return the ID of the secret that holds the password."""
         locality, existing_id = self._args.locality, self._settings.password.secret
         if existing_id:
             return pulumi.Output.from_input(locality.regional(existing_id))

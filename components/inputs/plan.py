@@ -142,7 +142,6 @@ class RenderedStack(plan.Plan):
 
 
 def filled_secrets(stack_plan: RenderedStack) -> SecretInputs:
-    """Return the Kubernetes Secrets of a plan with the secret values filled in."""
     return _fill(
         stack_plan, stack_plan.secret_manifests, secret_objects, secret_objects(stack_plan.secret_manifests, {})
     )

@@ -50,7 +50,6 @@ class ResolvedOutput:
 
 
 async def resolve_output(output: pulumi.Output[object]) -> ResolvedOutput:
-    """Wait for an Output."""
     value, problem = await output.future(), ""
     if value is None and not pulumi.runtime.is_dry_run():
         # In an update, the SDK does not tell None from an output of a resource that Pulumi has skipped.

@@ -37,17 +37,14 @@ class BareMetal(PlatformModule):
     moves_addresses = True
 
     def provision(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions) -> ProvisionedNode:
-        """Return a machine that waits in maintenance mode at its address. It has no resources."""
         return ProvisionedNode(name, str(args.node.address), resources=())
 
     @staticmethod
     def disks(topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
-        """Return no disks: the stack file does not set the size of a physical disk."""
         return ()
 
     @staticmethod
     def environment(topology: Topology) -> Mapping[str, str | None]:
-        """Return no variables: bare metal has no provider."""
         return {}
 
 

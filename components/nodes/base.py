@@ -140,7 +140,6 @@ class ProvisionedNode:
 
     @property
     def dependencies(self) -> list[pulumi.Resource]:
-        """The ``depends_on`` value that waits for all the machine's resources."""
         return [self.component] if self.component else []
 
 
@@ -173,7 +172,6 @@ def image_seconds(topology: Topology) -> int:
 
 
 def image_timeouts(topology: Topology) -> pulumi.CustomTimeouts:
-    """Return the timeouts of a boot image. Its deletion first waits for an import that is still running."""
     seconds = f"{image_seconds(topology)}s"
     return pulumi.CustomTimeouts(create=seconds, delete=seconds)
 

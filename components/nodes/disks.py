@@ -35,7 +35,6 @@ def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence
 
 
 def nodes_gaining_disks(module: PlatformModule, topology: Topology, state: Sequence[Resource]) -> set[str]:
-    """Return the nodes whose machines get a new or a larger disk."""
     known = outputs_in(state)
     names = set()
     for node in topology.nodes:
@@ -131,7 +130,6 @@ def _gains_room(volume: VolumeSettings, disk: ResizableDisk, old_size: int) -> b
 
 
 def outputs_in(state: Sequence[Resource]) -> OutputsLookup:
-    """Return the lookup that ``PlatformModule.disks`` takes."""
     index = StateIndex(state)
     outputs = {(resource.kind, resource.name): _applied(resource) for resource in index if resource.exists}
     outputs |= {("Volume", name): _applied(volume) for name, volume in current_volumes(index).items() if volume.exists}

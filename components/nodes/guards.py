@@ -253,7 +253,6 @@ class ObstacleCheck:
         self.rejections.reject(await self._errors(update.name, update))
 
     async def to_deletion(self, names: Iterable[str]) -> list[str]:
-        """Return why the platform would not delete the machines of these nodes."""
         errors = await asyncio.gather(*(self._errors(name, None) for name in sorted(names)))
         return [error for group in errors for error in group]
 

@@ -51,11 +51,9 @@ class Rejections:
             pulumi.Output.all(*(machine.urn for machine in machines)).apply(lambda _: self.raise_any())
 
     def raise_any(self) -> None:
-        """Raise ``pulumi.RunError`` if a hook has found an error."""
         self.raise_for(self._errors)
 
     def raise_for(self, errors: Iterable[str]) -> None:
-        """Raise ``pulumi.RunError`` if there are any errors."""
         if lines := [f"  {line}" for line in dict.fromkeys(errors)]:
             raise pulumi.RunError("\n".join([self._summary, *lines]))
 

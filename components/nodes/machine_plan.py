@@ -34,7 +34,6 @@ class MachinePlan:
         self._is_wanted = module.creates_machines and pulumi.runtime.is_dry_run() and is_report_requested()
 
     async def report_known(self) -> None:
-        """Report the machines whose change needs no answer of the provider."""
         if not self._is_wanted:
             return
         created_or_deleted = {node.name for node in self._topology.nodes} ^ self._machines.keys()

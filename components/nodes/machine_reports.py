@@ -89,7 +89,6 @@ class MachineReports:
 
 
 def reject_import(errors: Iterable[Finding]) -> None:
-    """Raise ``pulumi.RunError`` if there are any errors."""
     if lines := [f"  {error}" for error in errors]:
         raise pulumi.RunError("\n".join(["no VM was imported, because it may not be its node's:", *lines]))
 

@@ -268,7 +268,6 @@ async def _fetch_kubeconfig(node: Node, credentials: Credentials) -> str:
 
 
 def _archive(kubeconfig: bytes) -> bytes:
-    """Pack a kubeconfig as Talos sends it."""
     buffer, member = io.BytesIO(), tarfile.TarInfo("kubeconfig")
     member.size = len(kubeconfig)
     with tarfile.open(fileobj=buffer, mode="w:gz") as tar:

@@ -26,7 +26,6 @@ class ConfigHooks(NodeHooks):
     """Prepares each node for its ConfigurationApply."""
 
     async def before_join(self, args: pulumi.ResourceHookArgs) -> None:
-        """Begin a node's first config."""
         node = self._topology.node(args.name)
         await self._gates.hardware.check_all(node, is_new=True)
         operation = NodeOperation(node, StepKind.JOIN, config=await config_in(args.new_inputs))
@@ -47,7 +46,6 @@ class ConfigHooks(NodeHooks):
         start_heartbeat(operation)
 
     async def before_change(self, args: pulumi.ResourceHookArgs) -> None:
-        """Begin the change of a node's config."""
         node = self._topology.node(args.name)
         await self._gates.hardware.check_all(node, is_new=False)
         operation = await self._describe_change(node, await config_in(args.new_inputs))

@@ -87,11 +87,9 @@ class Planner:
         """Returns the plan, without the machine changes that only their hooks learn of."""
 
     async def has_step(self, node: Node, kind: StepKind) -> bool:
-        """Return whether a node takes a step of this kind."""
         return any(step.kind is kind for step in (await self.plan()).steps.get(node.name, ()))
 
     async def changing_nodes(self) -> set[str]:
-        """Return the nodes that have a step, or get their config again in order to revert a manual edit."""
         return {*(await self.plan()).steps, *filter(is_revert_requested, self._state.nodes)}
 
     async def plan_with_power_off(self, node: Node) -> RolloutPlan:

@@ -63,7 +63,6 @@ class EffectGate(EffectCheck):
         self._unchanged = Once(self._inspect_unchanged_nodes)
 
     async def record(self, node: Node, *, is_new: bool = False) -> None:
-        """Note the faults that a node has before a change."""
         await super().record(node, is_new=is_new)
         if is_new and node.name in self._state.nodes:
             self.record_unknown(node)

@@ -112,21 +112,18 @@ class Gates(RolloutPart):
 
     @cached_property
     def effects(self) -> "EffectGate":
-        """The gate that waits until a config has taken effect."""
         from .effect_gate import EffectGate  # not needed in a preview
 
         return EffectGate(self._context)
 
     @cached_property
     def network(self) -> "NetworkGate":
-        """The gate that tries a network change."""
         from .effect_gate import NetworkGate
 
         return NetworkGate(self._context, self.probe, self.effects)
 
     @cached_property
     def runner(self) -> "NodeRunner":
-        """The runner of every change of a node."""
         from talos_stacks.lifecycle.rollout.runner import NodeRunner
 
         return NodeRunner(
@@ -141,7 +138,6 @@ class Gates(RolloutPart):
         )
 
     async def wait_until_can_join(self, node: Node) -> None:
-        """Wait until the cluster can take a new node."""
         if self._topology.migration:
             await self.migration.wait_until_can_join(node)
         if not node.is_controlplane:
@@ -152,34 +148,27 @@ class Gates(RolloutPart):
         await self.firewalls.open_control_planes()
 
     async def wait_for_vip_release(self, node: Node) -> None:
-        """In a kubeadm migration, wait until no kubeadm node has the VIP that this node's config claims."""
         if self._topology.migration and NodeFacts(self._topology, node).vip:
             await self.migration.wait_for_vip_release(node)
 
     async def wait_for_earlier_trial(self, node: Node) -> None:
-        """Wait until Talos has reverted the trial of an interrupted update."""
         await self.network.record(node)
 
     async def check_hardware(self, node: Node, *, is_new: bool) -> None:
-        """Reject a config that does not fit the machine."""
         await self.hardware.check(node, is_new=is_new)
 
     async def reject_known_failure(self, node: Node, config: str) -> None:
-        """Reject a change that has failed on another node."""
         await self.effects.reject_known_failure(node, config)
 
     async def check_image_drift(self, node: Node, config: str) -> None:
-        """Reject a config that would revert a Kubernetes upgrade made outside Pulumi."""
         applied = self._state.nodes.get(node.name)
         if applied and not self._topology.migration:
             await check_image_drift(node, applied, config, await self._credentials(), self._wait_options)
 
     def changed_settings(self, node: Node, config: str) -> frozenset[str]:
-        """Return the names of the settings in which a config differs from the node's deployed one."""
         applied = self._state.nodes.get(node.name)
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor) if applied else ()
         return frozenset(".".join(map(str, effect.setting[:2])) for effect in effects)
 
     async def wait_for_network(self, node: Node) -> None:
-        """Let a network change that had no trial take effect."""
         await self.network.settle(node)

@@ -42,7 +42,6 @@ class HookPairs(RolloutPart):
 
     @cached_property
     def shared_drain(self) -> "SharedDrain":
-        """The action of the steps that share a drain."""
         from .shared_drain import SharedDrain  # not needed in a preview
 
         return SharedDrain(self._context, self.planner, self.gates)
@@ -56,7 +55,6 @@ class HookPairs(RolloutPart):
         return (node.name, kind) in self._taken_early
 
     async def begin(self, operation: NodeOperation) -> None:
-        """Run the first half of an operation, up to the provider's step."""
         node = operation.node
         operation.change = replace(operation.change, may_begin=partial(self.time_limit.may_begin, operation))
         self.time_limit.enter(node)
@@ -91,7 +89,6 @@ class HookPairs(RolloutPart):
             self._taken_early.update((name, kind) for kind in operation.shared)
 
     async def fail(self, args: pulumi.ErrorHookArgs | pulumi.ResourceHookArgs) -> bool:
-        """Stop the rollout, because the provider has failed."""
         if operation := self._begun.pop(args.name, None):
             try:
                 await self.gates.runner.fail(operation)
@@ -100,7 +97,6 @@ class HookPairs(RolloutPart):
         return False  # Do not retry.
 
     async def share_drain(self, operation: NodeOperation, steps: Sequence[RolloutStep]) -> None:
-        """Add steps to an operation, with the config that the node boots in them."""
         operation.shared = {step.kind: step for step in steps}
         if StepKind.CONFIG in operation.shared:
             operation.config = await self.planner.early_config(operation.node)

@@ -229,7 +229,6 @@ class Rollout:
 
     @cached_property
     def release_gates(self) -> pulumi.ResourceHookBinding:
-        """The gates around a Talos upgrade. Creating the Release of an existing node can be an upgrade too."""
         before = pulumi.ResourceHook("health gate before upgrade", self._upgrades.before_upgrade)
         after = pulumi.ResourceHook("health gate after upgrade", self._pairs.finish)
         return pulumi.ResourceHookBinding(
@@ -249,7 +248,6 @@ class Rollout:
         return pulumi.ResourceHookBinding.merge(self.time_limit.kubernetes_gates(), preparation)
 
     def server_gate(self, trust: NodeTrust, config: pulumi.Config) -> ServerGate:
-        """Return the gate that boots servers through their BMCs."""
         return ServerGate(self._context, self._gates, trust, config)
 
     def migration_start_gate(self) -> pulumi.ResourceHookBinding:

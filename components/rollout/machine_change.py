@@ -67,7 +67,6 @@ class MachineHooks(NodeHooks):
             await self._grown[node.name]()
 
     async def before_change(self, args: pulumi.ResourceHookArgs) -> None:
-        """Begin the change of a node's machine."""
         self._updated.add(args.name)
         operation = await self._describe_change(args, self._topology.node(args.name))
         await self._pairs.begin(operation)
@@ -150,7 +149,6 @@ class MachineHooks(NodeHooks):
             await self._probe.wait_until_healthy(node)
 
     async def _schedule(self, operation: NodeOperation, resources_of: ResourcesOf, *, takes_down: bool) -> None:
-        """Add the steps that share the operation's drain, and its place in the rollout."""
         node = operation.node
         await self._preparation.prepare_cluster()
         operation.interrupted = await self._preparation.interrupted()
@@ -249,7 +247,6 @@ class MachineHooks(NodeHooks):
 
 
 def describe_stopped_machine(node: Node) -> str:
-    """Describe a machine that a change has left off."""
     return (
         f"{node.name}: its machine was stopped for this change, and the platform does not report it as running again;"
         " start it there, or run `talos-stacks up --refresh`"

@@ -38,7 +38,6 @@ class MachineUpdates(LocatedNodes):
         self._unfinished = ""  # the node that has the turn, or has failed in it
 
     async def find_unhealthy(self, nodes: Collection[Node]) -> frozenset[str]:
-        """Return the names of those nodes that are unhealthy now."""
         return await self._gates().probe.find_unhealthy([self._located(node) for node in nodes])
 
     async def begin(self, node: Node) -> None:

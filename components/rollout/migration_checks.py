@@ -189,7 +189,6 @@ class SuccessorGate(RolloutPart):
             await self._wait_until_connected(earlier, servers)
 
     async def wait_for_all(self) -> None:
-        """Wait for every node up to ``kubeadm.upTo``."""
         joined = self._migration.now
         servers = self._api_servers_after(joined[-1])
         await self._wait_unless_skipped(joined, servers)

@@ -45,7 +45,6 @@ class MigrationGates(RolloutPart):
 
     @cached_property
     def successors(self) -> "SuccessorGate":
-        """The gate that waits until the Talos nodes can take pods."""
         from .migration_checks import SuccessorGate
 
         assert self._topology.migration  # noqa: S101 - callers check that

@@ -73,7 +73,6 @@ class MigrationOrder:
             self._worker_steps[node.name] = last_step
 
     def membership_dependencies(self, _node: Node, *static: pulumi.Resource) -> Dependencies:
-        """Return the dependencies of the node's Membership, which waits for no other node."""
         return list(static)
 
     def release_dependencies(self, node: Node, *static: pulumi.Resource) -> Dependencies:

@@ -151,7 +151,6 @@ class Preparation(RolloutPart):
         return False if exists is None and self._state.nodes and has_never_run else exists
 
     async def interrupted(self) -> Sequence[str]:
-        """Return the nodes that an interrupted update has drained."""
         return await self._preflight.interrupted()
 
     async def wait_for_removals(self, changing: Node) -> None:
@@ -194,7 +193,6 @@ class Preparation(RolloutPart):
             )
 
     async def remove_dead_nodes(self) -> None:
-        """Remove the etcd members and Nodes of the retiring nodes that are dead."""
         from .located_nodes import remove_dead_member  # not needed in a preview
 
         async def remove(node: Node) -> None:

@@ -71,7 +71,6 @@ class TimeLimit(RolloutPart):
         self._changed.set()
 
     def record(self, operation: NodeOperation) -> None:
-        """Note that an operation has begun."""
         if self._deadline is None or not operation.needs_slot:
             return
         name = operation.node.name

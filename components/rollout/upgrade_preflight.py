@@ -104,7 +104,6 @@ class UpgradePreflight(RolloutPart):
         return await self.interrupted()
 
     async def interrupted(self) -> list[str]:
-        """Return the nodes with an interrupted upgrade, without running the preflight."""
         from talos_stacks.lifecycle.node.open_records import Work  # not needed in a preview
 
         return sorted((await self._records()).names_with(Work.UPGRADE, Work.DRAIN))

@@ -40,7 +40,6 @@ class Instructions:
 
     @classmethod
     def from_environment(cls) -> Self:
-        """Read the variables of this process."""
         drift = os.environ.get(CONFIRMED_DRIFT)
         return cls(
             is_state_check=bool(os.environ.get(ONLY_STATE)),

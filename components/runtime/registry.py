@@ -40,7 +40,6 @@ class HeldMachine:
         return bool(self.opts.delete_before_replace)
 
     def release(self) -> None:
-        """Let the SDK register the resource."""
         self.released.set_result([])
 
 
@@ -126,7 +125,6 @@ _BY_MONITOR = WeakKeyDictionary[object, ProgramRegistry]()
 
 
 def current_program() -> ProgramRegistry:
-    """Return the registry of the running program."""
     monitor = settings.get_monitor()
     if not monitor:
         return ProgramRegistry()

@@ -47,7 +47,6 @@ _PAUSES = (0.02, 0.1, 0.25, 0.5, 1.0, 2.0)
 
 
 def require_pulumi_version() -> None:
-    """Raise ``pulumi.RunError`` if the Pulumi CLI is too old."""
     if isinstance(settings.get_engine(), mocks.MockEngine):  # it has no version check
         return
     try:
@@ -198,12 +197,10 @@ def disable_debug_data() -> None:
 
 
 async def read_stack_outputs() -> Any:
-    """Return the result of ``readStackOutputs``."""
     return await _invoke_for_stack("pulumi:pulumi:readStackOutputs", "name")
 
 
 async def read_resource_outputs() -> Any:
-    """Return the result of ``readStackResourceOutputs``."""
     return await _invoke_for_stack("pulumi:pulumi:readStackResourceOutputs", "stackName")
 
 

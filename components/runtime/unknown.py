@@ -82,11 +82,9 @@ class NewCredentials:
     """Whether the machine secrets are imported. The Talos provider issues another client certificate each time."""
 
     def hide_in_kubeconfig(self, kubeconfig: pulumi.Output[str]) -> pulumi.Output[str]:
-        """Return the kubeconfig, which is unknown in a preview if it gets a new CA or certificate."""
         return unknown_in_preview(kubeconfig, lambda text: "kubernetes" in self.cas or self.is_renewed(text))
 
     def hide_in_talosconfig(self, talosconfig: pulumi.Output[str]) -> pulumi.Output[str]:
-        """Return the talosconfig, which is unknown in a preview if it gets a new CA or certificate."""
         is_new = "talos" in self.cas or self.is_import
         return unknown_in_preview(talosconfig, lambda text: is_new or self.is_renewed(text))
 

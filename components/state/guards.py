@@ -87,12 +87,10 @@ def import_output() -> dict[str, bool]:
 
 
 def is_newer_state(resources: Sequence[Resource]) -> bool:
-    """Return whether a newer release has written these resources."""
     return bool(_describe_state(resources))
 
 
 def reject_newer_state(resources: Sequence[Resource]) -> None:
-    """Raise ``pulumi.RunError`` if a newer release has written these resources."""
     if problem := _describe_state(resources):
         raise pulumi.RunError(f"nothing was changed: {problem}")
 

@@ -106,7 +106,6 @@ def _can_wait(certificate: str, state: StateIndex) -> bool:
 
 
 def _client_certificates(state: StateIndex) -> Iterator[tuple[_Pair, _Pair, tuple[str, str]]]:
-    """Yield each client certificate in the state, with its CA and its subject."""
     for secrets in _outputs(state, tokens.SECRETS):
         cas = secrets["machineSecrets"]["certs"]
         yield _client_pair(secrets["clientConfiguration"]), _ca_pair(cas["os"]), TALOS_ADMIN
@@ -282,7 +281,6 @@ class StateReader:
 
     @property
     def has_secrets(self) -> bool:
-        """Whether the state has the machine secrets."""
         return bool(StateIndex(self.resources).outputs(tokens.SECRETS))
 
     def read_during(self, migration: Migration, *later: Migration) -> Migration:

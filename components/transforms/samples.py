@@ -70,11 +70,9 @@ class Sample:
     """Whether a guard makes a replacement create the resource first, which it does for a running machine."""
 
     def transform_args(self) -> pulumi.ResourceTransformArgs:
-        """Return new arguments for a transform."""
         return pulumi.ResourceTransformArgs(self._is_custom, self.type, self.name, self._props(), self._opts())
 
     def transformation_args(self) -> pulumi.ResourceTransformationArgs:
-        """Return new arguments for a transformation."""
         resource: pulumi.Resource = DependencyResource(_urn(self.type, self.name))
         if not self._is_custom:
             resource = object.__new__(pulumi.ComponentResource)  # Its constructor would register it.

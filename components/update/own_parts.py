@@ -104,7 +104,6 @@ def _key(resource: pulumi.Resource) -> tuple[str, str]:
 
 
 def _owners(state: StateIndex) -> dict[tuple[str, str], str]:
-    """Return the node that runs on each machine in the state, by the machine's type and name."""
     urns = {item.input(MACHINE_URN): name for name, item in state.recorded(tokens.MEMBERSHIP).items()}
     return {(urn_type(urn), urn_name(urn)): name for urn, name in urns.items() if urn}
 
@@ -215,7 +214,6 @@ class MachineSteps:
         return {"before_create": reject, "before_update": reject}
 
     def _is_running(self, node: Node) -> bool:
-        """Return whether the node's machine is part of a cluster that needs protection."""
         return self._deployed.is_bootstrapped and node.name in self._deployed.joined - self._gone
 
     async def _take_step(self, node: Node) -> None:

@@ -35,7 +35,6 @@ class DeployedResources:
         self._state = self.whole_state.of_package(PROVIDER.package)
 
     def of_kind(self, kind: str) -> Mapping[str, StateResource]:
-        """Return the resources of a kind, such as ``Port``, by name."""
         return self._state.recorded(kind)
 
     def value(self, kind: str, name: str, attribute: str, *path: str) -> Any:
@@ -65,13 +64,11 @@ class DeployedServer:
 
     @property
     def boot_image(self) -> str:
-        """The ID of the image that the server was created from."""
         volume = (self._value("inputs", "blockDevices") or [{}])[0]
         return volume.get("uuid") or self._value("inputs", "imageId") or ""
 
     @property
     def current_flavor(self) -> str:
-        """The name of the flavor that Nova reports."""
         return self._value("outputs", "flavorName") or ""
 
     @property
@@ -106,20 +103,17 @@ class DeployedServer:
 
     @property
     def changes_flavor(self) -> bool:
-        """Whether the server is resized."""
         flavors = {self._value(part, "flavorName") for part in ("inputs", "outputs")}
         return bool(self.id) and not self.has_lost_flavor and flavors != {self.node.flavor}
 
     @property
     def changes_zone(self) -> bool:
-        """Whether the stack file names a new zone that the server is not in."""
         requested = self._value("replacement_trigger", "availabilityZone")
         is_new = bool(self.current_zone) if requested is None else requested != self.zone
         return is_new and self.zone.partition(":")[0] not in ("", self.current_zone)
 
     @property
     def changes_port(self) -> bool:
-        """Whether the stack file names another port."""
         requested = self._value("replacement_trigger", "port")
         if requested is None and self.node.name in self._resources.of_kind("Port"):
             requested = ""
@@ -139,7 +133,6 @@ class DeployedServer:
 
     @property
     def is_replaced(self) -> bool:
-        """Whether the stack file asks for a new server."""
         return self.changes_zone or self.changes_port or self.changes_boot_volume
 
     def options(self) -> pulumi.ResourceOptions:

@@ -35,11 +35,9 @@ class Network:
 
     @property
     def subnet(self) -> pulumi.Input[str]:
-        """The ID of the IPv4 subnet."""
         return self.subnets[4]
 
     def fixed_ips(self, addresses: Iterable[AnyAddress]) -> list[networking.PortFixedIpArgs]:
-        """Return the fixed IP arguments that assign these addresses to a port."""
         return [
             networking.PortFixedIpArgs(subnet_id=self.subnets[address.version], ip_address=str(address))
             for address in addresses
@@ -47,7 +45,6 @@ class Network:
 
 
 def get_or_create_network(topology: Topology, opts: pulumi.ResourceOptions) -> Network:
-    """Return the network that the topology names, or create one."""
     settings, region = settings_of(topology), settings_of(topology).region
     if settings.network:
         subnet_ids = {4: settings.network.subnet, 6: settings.network.ipv6_subnet}

@@ -24,13 +24,11 @@ _SERVER_KEYS: Mapping[str, Path] = {
     "blockDevices": ("bootVolume",),
     "flavorName": ("flavor",),
 }
-"""The stack file key of each server input."""
 _VOLUME_KEYS: Mapping[str, Path] = {
     "availabilityZone": ("availabilityZone",),
     "size": ("size",),
     "volumeType": ("type",),
 }
-"""The stack file key of each volume input."""
 _UNMANAGED_VOLUME_INPUTS = ("backupId", "description", "imageId", "metadata", "snapshotId", "sourceVolId")
 """The inputs that the stack file cannot set. Without those that name its source, a volume would be replaced."""
 

@@ -59,15 +59,12 @@ class Platform(pulumi.ComponentResource):
         )
 
     async def is_running(self, name: str) -> bool | None:
-        """Return whether a node's server runs, or None if Nova does not answer."""
         return await self.queries.is_running(name)
 
     async def obstacles(self, name: str, update: pulumi.ResourceHookArgs | None) -> Sequence[str]:
-        """Return why Nova would reject an update of a node's server, or its deletion if ``update`` is None."""
         return await self.queries.obstacles(name, update)
 
     async def lost_devices(self, name: str) -> Sequence[str]:
-        """Return what a node's server has and its replacement lacks."""
         return await self.queries.lost_devices(name)
 
     def image(self, node: Node) -> images.Image:

@@ -94,7 +94,6 @@ def rewires(update: pulumi.ResourceHookArgs) -> bool:
 
 
 def disks(topology: Topology, node: Node, known: OutputsLookup) -> Iterator[ResizableDisk]:
-    """Yield the system disk and the data disks."""
     vm, outputs = vm_of(node), known("VmLegacy", node.name)
     vm_id = outputs.get("vmId")
     if (vm_id, outputs.get("bios")) != (vm.desired_vm_id(vm_id), vm.bios):  # the VM is new or will be replaced

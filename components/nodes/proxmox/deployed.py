@@ -36,17 +36,14 @@ class DeployedVm:
 
     @property
     def vm_id(self) -> int:
-        """The VM ID."""
         return int(self.outputs.get("vmId") or 0)
 
     @property
     def host(self) -> str:
-        """The host that the VM is on."""
         return str(self.outputs.get("nodeName"))
 
     @property
     def has_agent(self) -> bool:
-        """Whether the VM has the device for the guest agent."""
         return bool((self.inputs.get("agent") or {}).get("enabled"))
 
     @property
@@ -77,7 +74,6 @@ class DeployedVm:
         return [device or {} for device in self.outputs.get(name) or ()]
 
     def is_replaced_by(self, node: ProxmoxNode) -> bool:
-        """Return whether the stack file asks for a new VM."""
         bios = self.requested_bios or self.outputs.get("bios")
         return not node.adopt and (self.vm_id, bios) != (node.desired_vm_id(self.vm_id), node.bios)
 
@@ -94,7 +90,6 @@ def deployed_vms(state: Sequence[Resource]) -> dict[str, DeployedVm]:
 
 
 def kept_vms(topology: Topology, vms: Mapping[str, DeployedVm]) -> list[tuple[ProxmoxNode, DeployedVm]]:
-    """Return each node whose VM the stack file does not replace, with that VM."""
     deployed = [(node, vms[node.name]) for node in map(vm_of, topology.nodes) if node.name in vms]
     return [(node, vm) for node, vm in deployed if not vm.is_replaced_by(node)]
 
@@ -107,7 +102,6 @@ def nodes_with_data_disks(state: Sequence[Resource]) -> set[str]:
 
 
 def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> dict[str, ChangedKey]:
-    """Return why the stack file needs another VM, by the name of each such node."""
     vms = deployed_vms(state)
     causes: dict[str, ChangedKey] = {}
     for node in map(vm_of, topology.nodes):

@@ -96,7 +96,6 @@ def agent(is_in_image: bool, deployed: DeployedVm | None) -> proxmoxve.VmLegacyA
 
 
 def system_disk(node: ProxmoxNode, settings: ProxmoxSettings, platform: Platform) -> proxmoxve.VmLegacyDiskArgs:
-    """Return the system disk, which is imported from the boot image."""
     return proxmoxve.VmLegacyDiskArgs(
         interface="scsi0",
         datastore_id=settings.datastore_of(node),
@@ -130,7 +129,6 @@ def data_disks(
 
 
 def network_devices(node: ProxmoxNode, settings: ProxmoxSettings) -> list[proxmoxve.VmLegacyNetworkDeviceArgs]:
-    """Return the primary interface, followed by the additional ones."""
     macs = (node.mac, *(device.mac for device in node.network_devices))
     untagged = 0 if node.adopt else None  # the import check compares only the inputs that are set
     return [
@@ -157,7 +155,6 @@ def cloud_init(
 
 
 def _ip_config(topology: Topology, node: ProxmoxNode) -> proxmoxve.VmLegacyInitializationIpConfigArgs:
-    """Return the addresses and default gateways of the primary interface."""
     gateways = {address.version: str(address) for address in topology.site_of(node).gateways}
     addresses = {address.version: topology.with_prefix(address) for address in node.addresses}
     ipv4, ipv6 = proxmoxve.VmLegacyInitializationIpConfigIpv4Args, proxmoxve.VmLegacyInitializationIpConfigIpv6Args
@@ -168,7 +165,6 @@ def _ip_config(topology: Topology, node: ProxmoxNode) -> proxmoxve.VmLegacyIniti
 
 
 def pci(device: PciDevice) -> proxmoxve.VmLegacyHostpciArgs:
-    """Return the passthrough settings of a host PCI device."""
     return proxmoxve.VmLegacyHostpciArgs(
         device=str(device.device),
         mapping=device.mapping,

@@ -92,7 +92,6 @@ class DriveChanges:
         self._vm_id = vm_id
 
     async def read(self) -> dict[str, Drive]:
-        """Return the disks that the VM has now."""
         return (await self._observe()).drives
 
     async def detach(self, interface: str) -> None:

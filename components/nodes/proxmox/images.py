@@ -138,7 +138,6 @@ class Images:
         return [self._keep(name) for name, inputs in self._deployed.items() if inputs["nodeName"] == host]
 
     def _keep(self, name: str) -> download.File:
-        """Register a deployed file as it is."""
         if name not in self.files:
             inputs = self._deployed[name]
             self._unchanged[name] = self._ids.get(name)

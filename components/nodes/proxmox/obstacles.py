@@ -85,7 +85,6 @@ class VmChange:
         return [key for key, datastore in self.datastores.items() if _datastore(vm, key) not in ("", datastore)]
 
     def differences(self, vm: ObservedVm) -> Iterator[str]:
-        """Describe each part of the change that a VM does not show."""
         if vm.host != self.host:
             yield f"is on {vm.host}, and not on {self.host}"
         if self.cores not in (None, vm.cores):
@@ -146,7 +145,6 @@ def find_obstacles(vm: ObservedVm, deployed: DeployedVm, change: VmChange | None
 
 
 def ongoing_work(vm: ObservedVm) -> Iterator[str]:
-    """Yield what is changing a VM right now."""
     if vm.lock:
         yield f"has a locked VM ({vm.lock}); wait for that task, or run `qm unlock {vm.vm_id}` if none is running"
     elif vm.tasks:
@@ -160,7 +158,6 @@ def ongoing_work(vm: ObservedVm) -> Iterator[str]:
 
 
 def obstacles_to_start(vm: ObservedVm) -> Iterator[str]:
-    """Yield why a VM would not start again, or would start without one of its disks."""
     if vm.ha_state == "error":
         resource = f"ha-manager set vm:{vm.vm_id} --state"
         yield (

@@ -165,7 +165,6 @@ class _Site:
 
     @property
     def offline_nodes(self) -> set[str]:
-        """The nodes whose VMs are on offline hosts."""
         return {*self._given_up, *self._kept}
 
     def is_offline(self, host: str) -> bool:

@@ -38,12 +38,10 @@ class StaleVms:
 
 
 def fence_command(host: str, vm_id: int) -> str:
-    """Return the command that keeps a VM on an offline host from starting."""
     return shlex.join(["sed", "-i", "/^onboot:/d", f"/etc/pve/nodes/{host}/qemu-server/{vm_id}.conf"])
 
 
 def describe_fence(host: str, vm_id: int) -> str:
-    """Return how to keep a VM on an offline host from starting."""
     return (
         f"If {host} returns, VM {vm_id} starts with the node's address and credentials, and talos-stacks cannot prevent"
         f" that. To prevent it, run this as root on another host: `{fence_command(host, vm_id)}`"

@@ -100,7 +100,6 @@ class Instances:
         return names
 
     async def is_running(self, name: str) -> bool | None:
-        """Return whether an Instance is running, or None if that is unknown."""
         server = await self._get(name)
         return server.state == "running" if server else None
 

@@ -80,7 +80,6 @@ def get_or_create_network(
 def create_private_network(
     name: str, subnet: IPv4Network, vpc_id: str | None, locality: Locality, opts: pulumi.ResourceOptions
 ) -> vpc.PrivateNetwork:
-    """Create a private network in the VPC ``vpc_id``, or in a new VPC."""
     return vpc.PrivateNetwork(
         "network",
         name=name,
@@ -99,7 +98,6 @@ def _vpc(name: str, locality: Locality, opts: pulumi.ResourceOptions) -> pulumi.
 def create_public_gateway(
     name: str, ip: str, kind: str, locality: Locality, opts: pulumi.ResourceOptions
 ) -> vpc.PublicGateway:
-    """Create a public gateway with an IP address that is already reserved."""
     return vpc.PublicGateway(
         "gateway",
         name=name,
@@ -195,7 +193,6 @@ def check_open_port(topology: Topology, state: Sequence[Resource]) -> Iterator[F
 
 
 def unconfigured_nodes(topology: Topology, state: Sequence[Resource]) -> list[str]:
-    """Return the names of the nodes that have no machine config yet."""
     configured = StateIndex(state).recorded(tokens.CONFIGURATION_APPLY)
     return [node.name for node in topology.nodes if node.name not in configured]
 

@@ -35,9 +35,7 @@ _SERVER_KEYS: Mapping[str, Path] = {
     "rootVolume": ("rootVolume",),
     "type": ("type",),
 }
-"""The stack file key of each Instance input."""
 _VOLUME_KEYS: Mapping[str, Path] = {"iops": ("iops",), "sizeInGb": ("size",)}
-"""The stack file key of each volume input."""
 _SET_ELSEWHERE = ("adminPasswordEncryptionSshKeyId", "enableDynamicIp", "ipId", "ipIds", "protected", "rootVolume.boot")
 """The inputs that no stack file key sets. The provider would reset them after a refresh or an import: it would remove
 the protection of a running Instance, and detach its public addresses."""
@@ -82,7 +80,6 @@ def plan_user_data(topology: Topology, node: ScalewayNode, server: Outputs | Non
 
 
 def changes_only_user_data(update: pulumi.ResourceHookArgs) -> bool:
-    """Return whether an Instance's update sets its user data and nothing else."""
     return {path[0] for path, _, _ in changed_inputs(update)} == {INPUT}
 
 

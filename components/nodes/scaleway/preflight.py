@@ -104,7 +104,6 @@ def _error(summary: str, errors: Iterable[Finding]) -> pulumi.RunError:
 def _check_new_node(
     topology: Topology, node: ScalewayNode, deployed: Deployed, servers: Mapping[str, ScalewayInstance]
 ) -> Iterator[Finding]:
-    """Check that an adopted Instance has its volumes, and that no other Instance has the node's name."""
     location = topology.place_of(node)
     adopted = servers.get(deployed.locality_of(topology, node).zoned(node.adopt.id)) if node.adopt else None
     for _, key_path, volume in volume_entries(node):
