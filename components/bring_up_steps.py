@@ -1,6 +1,6 @@
 """The children of ``BringUp``: they apply the configs, bootstrap etcd once, and fetch the kubeconfig."""
 
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from functools import cached_property, partial
 from typing import Any
 
@@ -59,9 +59,7 @@ class BringUpSteps:
     """
 
     kubeconfig: pulumi.Output[str]
-    """The secret admin kubeconfig."""
     talosconfig: pulumi.Output[str]
-    """The secret admin talosconfig."""
 
     def __init__(
         self,
@@ -421,14 +419,13 @@ class BringUpSteps:
 
     def _build_talosconfig(self) -> pulumi.Output[str]:
         topology = self._topology
-        nodes = self._addresses((*topology.controlplanes, *topology.workers))
+        nodes = [self._machines[node.name].address for node in (*topology.controlplanes, *topology.workers)]
         values = pulumi.Output.all(
-            self._shared.credentials, hide_substitutes(topology, talosctl_endpoints(topology)), nodes
+            self._shared.credentials,
+            hide_substitutes(topology, talosctl_endpoints(topology)),
+            pulumi.Output.all(*nodes),
         )
         return pulumi.Output.secret(values.apply(partial(_render_talosconfig, topology.name)))
-
-    def _addresses(self, nodes: Iterable[Node]) -> pulumi.Output[list[str]]:
-        return pulumi.Output.all(*(self._machines[node.name].address for node in nodes))
 
     def _talos_options(self, hooks: pulumi.ResourceHookBinding, **options: Any) -> pulumi.ResourceOptions:
         hooks = _merge_hooks(hooks, self._endpoints.call_hooks)

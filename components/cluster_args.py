@@ -63,11 +63,9 @@ class ProgramSecrets(pulumi.Config):
         return self._values[key] if key in self._values else self._config.get(key, default)
 
     def get_secret(self, key: str, default: str | None = None) -> Any:
-        """Return a secret, or None if it is not set."""
         return self._outputs[key] if key in self._outputs else self._config.get_secret(key, default)
 
     def require_secret(self, key: str) -> pulumi.Output[str]:
-        """Return a secret."""
         return self._outputs[key] if key in self._outputs else self._config.require_secret(key)
 
 

@@ -11,11 +11,7 @@ from .machine_secrets import MachineSecrets
 from .runtime.sdk import run_blocking, stand_for
 from .update.machines import create_machines, move_nodes
 from .update.own_parts import check_own_parts
-from .update.shared import (
-    ClusterUpdate,
-    register_shared,
-    update_for,
-)
+from .update.shared import ClusterUpdate, register_shared, update_for
 
 
 @dataclass(frozen=True)

@@ -113,9 +113,8 @@ class TalosResources:
         # A corrected config reboots a node without the quorum check, which is only safe until etcd runs.
         corrected = () if self._deployed.is_bootstrapped else self._deployed.nodes
         configured = [peer for peer in self._topology.controlplanes if peer.name == node.name or peer.name in corrected]
-        is_repeated = (
-            bool(self._deployed.bootstrap_address) and not self._deployed.is_bootstrapped
-        )  # at the user's request
+        # Only the user can ask for a second bootstrap.
+        is_repeated = bool(self._deployed.bootstrap_address) and not self._deployed.is_bootstrapped
         own_options = pulumi.ResourceOptions(
             depends_on=[*(self._registry.applies[peer.name] for peer in configured), *memberships],
             # Never bootstrap again, even if a later topology has a different first control plane.

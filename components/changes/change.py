@@ -23,7 +23,6 @@ class Observations:
     harmless_volumes: Set[tuple[str, str]] = frozenset()
     """The node and the name of each changed user volume that already is as its new config says, or does not work."""
     silent_nodes: Set[str] = frozenset()
-    """The nodes that did not report their volumes."""
     host_paths: Mapping[str, Sequence[str]] | None = field(default_factory=dict)
     """The pods that mount each path of their node, or None if Kubernetes did not respond."""
     kept: Mapping[str, Sequence[str]] = field(default_factory=dict)

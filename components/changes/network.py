@@ -1,9 +1,11 @@
 """Rules for a change of the network: addresses, links, the gateway, the subnets, the endpoint and the firewall."""
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from ipaddress import ip_address
 from urllib.parse import urlsplit
+
+import pulumi
 
 from talos_stacks.findings import NOTHING, Finding, join_names, merge_by_node
 from talos_stacks.lifecycle.address_move.spec import DHCP_MANUAL, MANUAL, Move, find_moves
@@ -45,6 +47,15 @@ def check_imported_addresses(change: StackChange) -> Iterator[Finding]:
     for move in find_moves(change.topology, state.addresses):
         message = f"is not the current address of {move.node.name} ({move.old_address}), and its import is unfinished"
         yield _move_finding(change, move, message, f"restore {move.old_address}, and run `up` before you move the node")
+
+
+def reject_replaced_moves(moves: Sequence[Move], replaced: Collection[str]) -> None:
+    """Raise ``pulumi.RunError`` if this update would erase a moving node."""
+    if names := [move.node.name for move in moves if move.node.name in replaced]:
+        raise pulumi.RunError(
+            f"{join_names(names)}: cannot move and be replaced in one update; to keep the data, change only the"
+            f" address, and keep the current `vmId` and `bios` of a VM ({MANUAL})"
+        )
 
 
 def check_vacated_addresses(change: StackChange) -> Iterator[Finding]:

@@ -22,7 +22,6 @@ class DatabaseArgs:
     settings: foundation.Foundation
     locality: Locality
     network: pulumi.Input[str]
-    """The ID of the private network."""
     password_provider: pulumi.ProviderResource
     """The talos-lifecycle provider that generates passwords."""
     reservations: Sequence[pulumi.Resource] = ()

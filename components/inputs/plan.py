@@ -96,19 +96,14 @@ class RenderedStack(plan.Plan):
 
     config: pulumi.Config
     """The config namespace with the secrets that patches and platforms use."""
-
     secrets_source: SecretsSource | None
     """The source from which the machine secrets are imported. A relative path starts at the project's folder."""
-
     settings: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False)
     """The cluster in stack file form, with its shared settings."""
-
     unknown_patches: frozenset[Patch] = field(default=frozenset(), kw_only=True, repr=False)
     """The rendered patches that would differ with other values for the unknown ones in `data`."""
-
     dependencies: Collection[pulumi.Resource] = field(default=(), kw_only=True, repr=False)
     """The program's resources that must outlive the nodes, because the topology has values from them."""
-
     machines: Mapping[str, pulumi.CustomResource] = field(default_factory=dict, kw_only=True, repr=False)
     """The machines that the program has created, by node name."""
 
@@ -118,7 +113,6 @@ class RenderedStack(plan.Plan):
         return self.topology.unknown
 
     def has_unknown(self, patches: Sequence[Patch]) -> bool:
-        """Return whether any of these patches depends on an unknown value."""
         unknown = self.unknown
         return bool(unknown) and any(patch in self.unknown_patches or unknown.is_in(patch.text) for patch in patches)
 
@@ -197,13 +191,8 @@ def prepare(
 ) -> RenderedStack:
     """Validate a cluster and render its patches. Log the warnings, or raise one ``pulumi.RunError`` with all errors.
 
-    Args:
-        config: The config namespace with the secrets.
-        other_errors: Errors from other parts of the stack file, to report together with the cluster's.
-        topology: The topology in stack file form.
-        opts: The cluster's resource options, which may hold the platform's provider.
-        unknown: The values that only substitute for Outputs. The findings about them are left out.
-        is_draft: Only raise the errors, because a second call with the real values follows.
+    ``other_errors`` come from other parts of the stack file. ``opts`` may hold the platform's provider. Findings about
+    the ``unknown`` values are left out. A draft only raises the errors, because a call with the real values follows.
     """
     reject_newer_project()
     file = read_stack_file()
@@ -274,7 +263,6 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Ren
 
 
 def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:
-    """Read the source that ``secrets.importFrom`` names, if any."""
     return secrets_source(topology, project_folder(), _validated_secrets(config))
 
 

@@ -72,7 +72,6 @@ class Settings:
     unknown: UnknownValues = field(default_factory=UnknownValues)
     """The values that only substitute for an Output."""
     resources: frozenset[pulumi.Resource] = field(default=frozenset(), repr=False)
-    """The resources that its Outputs come from."""
 
 
 class GivenTopology:
@@ -82,7 +81,6 @@ class GivenTopology:
         """Raise ``pulumi.RunError`` for a ``machine`` that is no resource, and for an Output that must be plain."""
         self._values: Any = map_strings(str, given)  # a copy of the dicts and lists
         self.machines: dict[str, pulumi.CustomResource] = {}
-        """The program's own machines, by node name."""
         self.addresses: dict[str, Any] = {}
         """The `address` of each node with such a machine, as it was given."""
         errors = self._take_machines()
@@ -172,8 +170,7 @@ def to_mapping(topology: TopologyInput) -> Mapping[str, object]:
 
 def to_mapping_with_outputs(topology: TopologyInput) -> Mapping[str, Any]:
     """Convert a topology like ``to_mapping``, but leave any ``pulumi.Output`` in it."""
-    mapping: Mapping[str, Any] = with_shared_settings(_to_plain(topology))
-    return mapping
+    return cast(Mapping[str, Any], with_shared_settings(_to_plain(topology)))
 
 
 @cache

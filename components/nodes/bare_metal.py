@@ -23,7 +23,6 @@ class _Platform(pulumi.ComponentResource):
     """Has no child resources. The user boots the machines, for example from USB or over PXE."""
 
     def __init__(self, name: str, args: PlatformArgs, opts: pulumi.ResourceOptions | None = None) -> None:
-        """Output the IDs of the schematics whose images the machines boot."""
         super().__init__(tokens.BARE_METAL_PLATFORM, name, None, opts)
         self.register_outputs({"schematics": list(args.registered.values())})
 

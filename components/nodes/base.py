@@ -67,22 +67,17 @@ class PlatformArgs:
     registered: Mapping[str, pulumi.Output[str]]
     """The ID that the Image Factory returned for each schematic ID."""
     config: pulumi.Config
-    """The config namespace with the platform's credentials."""
     state: Sequence[Resource] = ()
-    """The cluster's resources in the Pulumi state."""
     foundation_network: FoundationNetwork | None = None
-    """The foundation's network, if the cluster uses one."""
     replaced: Collection[str] = ()
     """The nodes whose machines this update replaces."""
     moving: Collection[str] = ()
-    """The nodes that get another address in this update."""
     outage: HostOutage = field(default_factory=HostOutage, kw_only=True)
     """The hosts that are offline, and what this update gives up on them."""
     cilium: CiliumSettings | None = field(default=None, kw_only=True)
     """The settings of the Cilium in the stack's manifests, which the security groups follow."""
 
     def disk_image(self, node: NodeModel, image_format: str = "qcow2") -> DiskImage:
-        """Return the image that a node's machine boots from."""
         topology = self.topology
         return disk_image(
             topology.image_factory,
@@ -108,7 +103,6 @@ class NodeArgs:
     hooks: pulumi.ResourceHookBinding
     """The hooks for the resource whose update reboots the machine. That resource must have the node's name."""
     importer: ResourceImporter
-    """Imports the resources that existed before the stack."""
     providers: Sequence[pulumi.ProviderResource]
     """The providers of the resources that use the machine. Pulumi deletes those resources before it replaces the
     machine, so the machine must depend on their providers."""
@@ -117,7 +111,6 @@ class NodeArgs:
     blank_machine: StateResource | None = None
     """The machine's entry in the state, if the stack has created it and never configured it. It holds no data."""
     is_moving: bool = False
-    """Whether this update gives the node another address."""
 
 
 @dataclass(frozen=True)
@@ -190,7 +183,6 @@ class NodeComponent(pulumi.ComponentResource):
 
     provisioned: ProvisionedNode
     _child: pulumi.ResourceOptions
-    """The options that all child resources share."""
 
     def _options(
         self, import_options: pulumi.ResourceOptions | None = None, **options: object

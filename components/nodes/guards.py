@@ -257,11 +257,9 @@ class ObstacleCheck:
         return [error for group in errors for error in group]
 
     async def is_running(self, name: str) -> bool | None:
-        """Return whether the platform reports a node's machine as running, or None if that is unknown."""
         return await self._module.is_running(self._platform, name)
 
     async def is_kept_running(self, name: str) -> bool:
-        """Return whether the platform would start a node's machine again after Talos has shut down."""
         return await self._module.is_kept_running(self._platform, name)
 
     async def confirm_update(self, name: str) -> None:

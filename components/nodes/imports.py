@@ -72,7 +72,6 @@ class ResourceImporter:
         self._rejections.reject(map(str, differences))
 
     def fail_preview_on_changes(self, machines: Iterable[pulumi.Resource]) -> None:
-        """Fail a preview with all rejected changes, once Pulumi has diffed every machine."""
         self._rejections.fail_preview(machines)
 
 

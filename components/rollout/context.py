@@ -90,6 +90,7 @@ class Planner:
         return any(step.kind is kind for step in (await self.plan()).steps.get(node.name, ()))
 
     async def changing_nodes(self) -> set[str]:
+        """Return the nodes that have a step, or get their config again in order to revert a manual edit."""
         return {*(await self.plan()).steps, *filter(is_revert_requested, self._state.nodes)}
 
     async def plan_with_power_off(self, node: Node) -> RolloutPlan:

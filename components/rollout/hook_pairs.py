@@ -51,7 +51,6 @@ class HookPairs(RolloutPart):
         return self._begun.get(node.name) or NodeOperation(node, needs_slot=False)
 
     def has_taken_early(self, node: Node, kind: StepKind) -> bool:
-        """Return whether a node has finished this step in a shared drain."""
         return (node.name, kind) in self._taken_early
 
     async def begin(self, operation: NodeOperation) -> None:
@@ -78,7 +77,7 @@ class HookPairs(RolloutPart):
         await self.finish_node(args.name)
 
     async def finish_node(self, name: str) -> None:
-        """Do the same for an operation in which no provider takes a step."""
+        """Run the second half of an operation in which no provider takes a step."""
         if operation := self._begun.pop(name, None):
             try:
                 await self.gates.runner.finish(operation)

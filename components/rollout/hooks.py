@@ -143,20 +143,10 @@ class Rollout:
     ) -> None:
         """Set up the rollout of one update.
 
-        Args:
-            topology: The desired cluster.
-            schematics: The schematic ID of each node.
-            credentials: The os:admin credentials.
-            leaving: Control planes that this update removes. They count as etcd members until then, unless dead.
-            state: The deployed state, which is empty for a new cluster.
-            probe: The source of node health. By default, the nodes are queried.
-            power: When the platform powers a machine off. By default, it never does.
-            causes: Finds the patch or stack file key to name when a change is reverted.
-            replaced: The nodes that this update removes and joins again.
-            growing: The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk.
-            security_groups: Reads the groups in ``platform.securityGroups``.
-            deadline: The time after which no further node begins.
-            recorded: The machines that `discover` has recorded for the nodes.
+        ``leaving`` are the control planes that this update removes. They count as etcd members until then, unless dead.
+        ``replaced`` names the nodes that it removes and joins again. No further node begins after the ``deadline``.
+        ``recorded`` has the machines that `discover` has recorded. By default, the cluster is new, the nodes are
+        queried for their health, and the platform never powers a machine off. `RolloutContext` describes the rest.
         """
         self._state = state = state or DeployedState()
         self._credentials = partial(await_known, credentials)

@@ -23,7 +23,6 @@ class MigrationOrder:
     """
 
     removals: list[pulumi.Resource]
-    """The removals that are registered so far."""
 
     def __init__(self, topology: Topology, migration: Migration) -> None:
         self._topology, self._migration = topology, migration

@@ -6,19 +6,7 @@ from typing import Self
 
 import pulumi
 
-from talos_stacks.core.internal_variables import (
-    CHECK_DELETION,
-    CONFIRMED_DRIFT,
-    CONFIRMED_INPUTS,
-    DEADLINE,
-    MANAGED_PORT_FORWARDS,
-    ONLY_STATE,
-    PRECEDES_UPDATE,
-    REHEARSAL_BASE,
-    RELAYS_MESSAGES,
-    UNREACHABLE_VMS,
-    stacks_with_open_ports,
-)
+from talos_stacks.core import internal_variables
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
 
@@ -40,18 +28,18 @@ class Instructions:
 
     @classmethod
     def from_environment(cls) -> Self:
-        drift = os.environ.get(CONFIRMED_DRIFT)
+        drift = os.environ.get(internal_variables.CONFIRMED_DRIFT)
         return cls(
-            is_state_check=bool(os.environ.get(ONLY_STATE)),
-            is_deletion_check=bool(os.environ.get(CHECK_DELETION)),
-            has_managed_port_forwards=bool(os.environ.get(MANAGED_PORT_FORWARDS)),
-            confirmed_inputs=tuple(os.environ.get(CONFIRMED_INPUTS, "").splitlines()),
-            unreachable_vms=frozenset(os.environ.get(UNREACHABLE_VMS, "").split()),
-            deadline=os.environ.get(DEADLINE, ""),
-            relays_messages=bool(os.environ.get(RELAYS_MESSAGES)),
-            stacks_with_open_ports=stacks_with_open_ports(),
-            is_rehearsal_base=bool(os.environ.get(REHEARSAL_BASE)),
-            precedes_update=bool(os.environ.get(PRECEDES_UPDATE)),
+            is_state_check=bool(os.environ.get(internal_variables.ONLY_STATE)),
+            is_deletion_check=bool(os.environ.get(internal_variables.CHECK_DELETION)),
+            has_managed_port_forwards=bool(os.environ.get(internal_variables.MANAGED_PORT_FORWARDS)),
+            confirmed_inputs=tuple(os.environ.get(internal_variables.CONFIRMED_INPUTS, "").splitlines()),
+            unreachable_vms=frozenset(os.environ.get(internal_variables.UNREACHABLE_VMS, "").split()),
+            deadline=os.environ.get(internal_variables.DEADLINE, ""),
+            relays_messages=bool(os.environ.get(internal_variables.RELAYS_MESSAGES)),
+            stacks_with_open_ports=internal_variables.stacks_with_open_ports(),
+            is_rehearsal_base=bool(os.environ.get(internal_variables.REHEARSAL_BASE)),
+            precedes_update=bool(os.environ.get(internal_variables.PRECEDES_UPDATE)),
             confirmed_drift=None if drift is None else frozenset(drift.split()),
         )
 

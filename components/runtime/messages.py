@@ -37,7 +37,6 @@ def name_list(names: Iterable[str]) -> str:
 
 
 def node_list(nodes: Iterable[Node]) -> str:
-    """Return the names of the nodes as a list in prose, shortened if there are many."""
     return name_list(node.name for node in nodes)
 
 

@@ -31,12 +31,10 @@ class HeldMachine:
 
     props: pulumi.Inputs = field(repr=False)
     opts: pulumi.ResourceOptions
-    """The options that the program has given it."""
     released: asyncio.Future[list[pulumi.Resource]] = field(default_factory=asyncio.Future)
 
     @property
     def is_deleted_first(self) -> bool:
-        """Whether a replacement deletes the machine before it creates the next."""
         return bool(self.opts.delete_before_replace)
 
     def release(self) -> None:
@@ -102,7 +100,6 @@ class ProgramRegistry:
     unknown: UnknownValues = field(default_factory=UnknownValues)
     """The values of the cluster's topology that this preview does not know."""
     has_snapshot: bool = False
-    """Whether this update has stored its etcd snapshot."""
     has_first_workloads: bool = False
     """Whether this update has created a cluster whose workloads it awaits after Pulumi's last step."""
     snapshot_keys: "OwnKeys | None" = None

@@ -89,7 +89,6 @@ class NewCredentials:
         return unknown_in_preview(talosconfig, lambda text: is_new or self.is_renewed(text))
 
     def is_renewed(self, config: str) -> bool:
-        """Return whether a kubeconfig or a talosconfig has one of the renewed certificates."""
         return any(certificate in config for certificate in self.renewed)
 
 

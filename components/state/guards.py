@@ -149,9 +149,7 @@ def replace_failed_creates(resources: Sequence[Resource], retiring: Collection[s
     They hold no data, because nothing has used them. Terraform would mark them as tainted. Pulumi sends them an update
     instead, which succeeds without repairing anything.
 
-    Args:
-        resources: The cluster's resources in the state.
-        retiring: The names of the nodes whose resources are about to be deleted anyway.
+    ``retiring`` names the nodes whose resources are about to be deleted anyway.
     """
     state = StateIndex(resources)
     failed = {
@@ -204,6 +202,4 @@ async def _configured(config: pulumi.Config, topology: Topology | None) -> Stack
         output = config.get_secret(name)
         if output is not None and (value := await output.future()):
             secrets[name] = value
-    if topology:
-        return StackCredentials(secrets, topology.platform.login_inputs())
-    return StackCredentials(secrets)
+    return StackCredentials(secrets, topology.platform.login_inputs()) if topology else StackCredentials(secrets)

@@ -49,7 +49,6 @@ class AddressMapping:
         self.use(topology)
 
     def use(self, topology: Topology) -> None:
-        """Map the nodes of this topology from now on."""
         self._topology = topology
         use_routes(topology, self._deployed)
 
@@ -106,6 +105,7 @@ def _can_wait(certificate: str, state: StateIndex) -> bool:
 
 
 def _client_certificates(state: StateIndex) -> Iterator[tuple[_Pair, _Pair, tuple[str, str]]]:
+    """Yield each client certificate in the state, with its CA and its subject."""
     for secrets in _outputs(state, tokens.SECRETS):
         cas = secrets["machineSecrets"]["certs"]
         yield _client_pair(secrets["clientConfiguration"]), _ca_pair(cas["os"]), TALOS_ADMIN

@@ -41,7 +41,7 @@ from ..runtime.registry import MANUAL, Handler, HeldMachine, HeldMachines
 from ..runtime.sdk import wait_for_dependencies
 
 if TYPE_CHECKING:
-    from ..rollout.machine_updates import MachineUpdates
+    from ..rollout.located_nodes import MachineUpdates
 
 _LABELS = frozenset(("annotation", "description", "labels", "metadata", "tags", "tagsAll"))
 """The inputs whose change stops no machine."""
@@ -191,7 +191,7 @@ class MachineSteps:
 
     @cached_property
     def _updates(self) -> "MachineUpdates":
-        from ..rollout.machine_updates import MachineUpdates  # not needed in a preview
+        from ..rollout.located_nodes import MachineUpdates  # not needed in a preview
 
         return MachineUpdates(self._topology, self._deployed, admin_candidates(self._deployed)[0], self._gone)
 

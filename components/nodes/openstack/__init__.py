@@ -1,7 +1,5 @@
 """OpenStack servers that boot the Image Factory's openstack image."""
 
-from typing import ClassVar
-
 from talos_stacks.topology.platforms.openstack import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule

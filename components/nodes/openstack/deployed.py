@@ -31,7 +31,6 @@ class DeployedResources:
 
     def __init__(self, state: Sequence[Resource]) -> None:
         self.whole_state = StateIndex(state)
-        """The state with the provider and the other resources."""
         self._state = self.whole_state.of_package(PROVIDER.package)
 
     def of_kind(self, kind: str) -> Mapping[str, StateResource]:
@@ -53,9 +52,7 @@ class DeployedServer:
         self.node, self._resources = server_of(node), resources
         self.id: str | None = self._value("id")
         self.zone = settings_of(topology).zone_of(node) or ""
-        """The requested availability zone."""
         self.boot_volume = settings_of(topology).boot_volume_of(node)
-        """The requested boot volume."""
 
     @property
     def exists(self) -> bool:

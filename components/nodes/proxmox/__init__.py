@@ -1,7 +1,5 @@
 """Proxmox VE virtual machines that boot the Image Factory's nocloud image."""
 
-from typing import ClassVar
-
 from talos_stacks.topology.platforms.proxmox import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule

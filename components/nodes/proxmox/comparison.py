@@ -190,9 +190,7 @@ class VmComparison:
         grown = replace(existing, size=max(existing.size, wanted.size))
         if shared and wanted.slot not in shared.restarting:
             return grown
-        known = existing
-        if not shared:
-            known = next(disk for disk in stored.disks if disk.slot == wanted.slot)
+        known = existing if shared else next(disk for disk in stored.disks if disk.slot == wanted.slot)
         datastore = _result(existing.datastore, known.datastore, wanted.datastore)
         cache = _result(existing.cache, known.cache, wanted.cache) if wanted.cache else existing.cache
         # If only a tag records the disk of a VM that cannot be read, neither of its old values is known.

@@ -77,7 +77,6 @@ def efi_disk(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacy
 
 
 def tpm(node: ProxmoxNode, settings: ProxmoxSettings) -> proxmoxve.VmLegacyTpmStateArgs | None:
-    """Return the TPM state disk, or None if the node has no TPM."""
     return (
         proxmoxve.VmLegacyTpmStateArgs(datastore_id=settings.datastore_of(node), version="v2.0") if node.tpm else None
     )
@@ -166,11 +165,7 @@ def _ip_config(topology: Topology, node: ProxmoxNode) -> proxmoxve.VmLegacyIniti
 
 def pci(device: PciDevice) -> proxmoxve.VmLegacyHostpciArgs:
     return proxmoxve.VmLegacyHostpciArgs(
-        device=str(device.device),
-        mapping=device.mapping,
-        pcie=device.pcie,
-        rombar=device.rombar,
-        xvga=device.xvga,
+        device=str(device.device), mapping=device.mapping, pcie=device.pcie, rombar=device.rombar, xvga=device.xvga
     )
 
 

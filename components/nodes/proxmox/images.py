@@ -43,7 +43,6 @@ class Images:
                 self._keep(name)
 
     def is_available(self, node: Node) -> bool:
-        """Return whether an online host can download a node's boot image."""
         return self._host_of(node) not in self._args.outage.offline
 
     def _host_of(self, node: Node) -> str:

@@ -34,7 +34,6 @@ class Observation:
     has_token: bool = True
     """False if the program passes its own provider and has no API token, so that nothing can be read."""
     is_unanswered: bool = False
-    """Whether the error is that a host did not answer."""
 
     @property
     def is_missing(self) -> bool:

@@ -32,7 +32,6 @@ class VmChange:
     """The change of a VM. It has only what the update changes, so a difference that it leaves alone is no error."""
 
     host: str
-    """The host of the VM afterward."""
     powers_off: bool = False
     cores: int | None = None
     memory: int | None = None

@@ -142,9 +142,8 @@ class VmUpdates:
     async def _start_again(self, failure: pulumi.ErrorHookArgs) -> bool:
         """Start a VM that a failed update has left off, or say why it stays off. Pulumi never retries the update."""
         name = failure.name
-        if failure.failed_operation != "update" or name not in self._checked:
-            return False
-        if message := await self._start(name, self._vms[name]):
+        was_updated = failure.failed_operation == "update" and name in self._checked
+        if was_updated and (message := await self._start(name, self._vms[name])):
             pulumi.log.warn(message)
         return False
 

@@ -1,7 +1,5 @@
 """Scaleway Instances in a private network that boot a disk image from the Image Factory."""
 
-from typing import ClassVar
-
 from talos_stacks.topology.platforms.scaleway import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule

@@ -36,7 +36,6 @@ class Network:
     id: pulumi.Input[str]
     locality: Locality
     gateway: pulumi.Input[str] | None = None
-    """The ID of the public gateway, if it is known."""
     route_dependencies: Sequence[pulumi.Resource] = ()
     """The resources that must exist for DHCP to give a machine its default route."""
     tags: Sequence[str] = ()

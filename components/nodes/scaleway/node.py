@@ -208,10 +208,7 @@ class Node(NodeComponent):
             private_network_id=network.id,
             ipam_ip_ids=[address.id],
             zone=locality.zone,
-            opts=self._options(
-                options("PrivateNic", self._name, import_id, ["ipamIpIds"]),
-                delete_before_replace=True,
-            ),
+            opts=self._options(options("PrivateNic", self._name, import_id, ["ipamIpIds"]), delete_before_replace=True),
         )
 
     def _volume(self, name: str, key_path: Path, settings: BlockVolume) -> block.Volume:
