@@ -65,6 +65,7 @@ SCENARIOS = {
         "schema  # data",
         "completion bash  # data",
         "manifests update",
+        "setup  # fails",
     ],
     "repository": ["take --yes request"],
     "machines": [
@@ -87,6 +88,7 @@ SCENARIOS = {
         "etcd key",
         "recover",
         "pulumi stack ls",
+        "manual",
         "preview --plans .",
         "up --plans . --yes",
         "destroy --stack lab --yes",

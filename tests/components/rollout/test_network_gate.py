@@ -145,8 +145,7 @@ async def test_node_that_was_unhealthy_before_only_has_to_stay_reachable(site):
 
 
 async def test_stopped_timer_is_reported_and_the_next_update_tries_again(site, monkeypatch):
-    for module in ("health.try_mode", "lifecycle.node.config_trial"):
-        monkeypatch.setattr(f"talos_stacks.{module}.GRACE", 0)
+    monkeypatch.setattr("talos_stacks.lifecycle.node.config_trial.GRACE", 0)
 
     async def stop_timer(*_, **__):
         if site.modes:
