@@ -2,10 +2,6 @@
 
 Every failure raises CliError. Secrets pass through pipes and stay in memory. They never appear in an argument, a file
 or a message.
-
-Recognize the errors of Pulumi and of a platform's provider, and turn them into messages with a fix.
-
-The patterns match text that the Pulumi CLI prints, because it has no error codes for these cases.
 """
 
 import json
@@ -40,6 +36,7 @@ from talos_stacks.engine.tools.sources import requires_pinned_pulumi
 from talos_stacks.project import PROJECT, StackRef
 from talos_stacks.state import Resource
 
+# The patterns match text that the Pulumi CLI prints, because it has no error codes for these cases.
 NOT_LOGGED_IN = re.compile("(?<!using access token from )PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)
 CORRUPT_STATE = re.compile("failed to load checkpoint|snapshot integrity", re.I)
 DUPLICATE_ENTRY = re.compile(r"duplicate resource \S+\$talos(-lifecycle)?:\S+ \(not marked for deletion\)")

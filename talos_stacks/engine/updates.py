@@ -2,11 +2,6 @@
 
 The state migrations can run apart from an update, because Pulumi rejects one that changes the state in any run with
 --save-plan, --plan, --replace, --target or --exclude (pkg/resource/deploy/state_migration.go, v3.274.1).
-
-Remember that a node's replacement has begun, so that repeating the command does not erase the new machine.
-
-The state cannot tell a node that has just rejoined from one that is to be replaced. The start time is therefore kept
-in a stack tag, which another machine, such as the next CI job, can read too.
 """
 
 import hashlib
@@ -154,7 +149,11 @@ def revoke_unused_consent(stack: StackFile, state: StateIndex) -> StateIndex:
 
 
 class ReplacementMarker:
-    """The stack tag of one node's replacement."""
+    """Records that a node's replacement has begun, so that repeating the command does not erase the new machine.
+
+    The state cannot tell a node that has just rejoined from one that is to be replaced. The start time is therefore
+    kept in a stack tag, which another machine, such as the next CI job, can read too.
+    """
 
     def __init__(self, target: PulumiStack, node: str) -> None:
         self._target, self._node = target, node

@@ -91,7 +91,7 @@ def test_manual_states_every_limit():
 
 @pytest.mark.parametrize(("platform", "size", "code"), [("linux", 120, 0), ("linux", 128, 2), ("darwin", 128, 0)])
 def test_check_reports_a_configuration_that_pulumi_cannot_pass(platform, size, code, checkout, run, monkeypatch):
-    monkeypatch.setattr("talos_stacks.engine.workspace.stack_check.sys", SimpleNamespace(platform=platform))
+    monkeypatch.setattr("talos_stacks.engine.workspace.checks.sys", SimpleNamespace(platform=platform))
     file = checkout / "Pulumi.lab.yaml"
     file.write_text(f"{file.read_text()}    data: {{ note: {'a' * size * 1024} }}\n")
     result, out, err = run("check", "--stack", "lab")

@@ -7,7 +7,7 @@ import pytest
 
 from talos_stacks import run_with_mocks
 from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.contract_raise.other_stacks import other_stacks
+from talos_stacks.engine.contract_raise.patches import other_stacks
 from talos_stacks.engine.pull_request.guard import render_stacks
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machineconfig.layers import find_orphaned_patches

@@ -16,12 +16,14 @@ from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.core.console.terminal import colorize, print_json, print_lines, warn
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.checks import (
+    StackResult,
+    check_stack,
     cross_stack_warnings,
+    findings_in_revision,
     orphaned_patches,
     shared_findings,
     unguarded_workflows,
 )
-from talos_stacks.engine.workspace.stack_check import StackResult, check_stack, findings_in_revision
 from talos_stacks.findings import Finding, format_path, join_names, plural
 from talos_stacks.machineconfig.checks import CHECKS, finding_key
 from talos_stacks.project import ignored_stack_files, revisions

@@ -9,17 +9,8 @@ from talos_stacks.core.console.terminal import colorize
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.findings import plural
-from talos_stacks.machineconfig.diff import (
-    SIGNS,
-    Change,
-    ComparableConfig,
-    comparable_pair,
-    compare_for_display,
-    format_change,
-    is_redacted,
-    parse_documents,
-    with_secret_paths,
-)
+from talos_stacks.machineconfig import diff
+from talos_stacks.machineconfig.diff import Change, ComparableConfig
 from talos_stacks.machineconfig.immutable_fields import ImmutableChange, immutable_changes
 from talos_stacks.machineconfig.paths import kind_of, without_indexes
 from talos_stacks.machineconfig.provenance.lookup import Cause
@@ -59,12 +50,12 @@ class NodeDifference:
         node = f"{self.stack}/{self.node}" if name_stack else self.node
         if self.only:
             kind = "removed" if self.only == "old" else "added"
-            yield f"{node}: {colorize(f'{SIGNS[kind]} the whole node', _COLORS[kind])}"
+            yield f"{node}: {colorize(f'{diff.SIGNS[kind]} the whole node', _COLORS[kind])}"
             return
         yield f"{colorize(node, 'bold')}: {plural(len(self.changes), 'difference')}"
         for change in self.changes:
             cause = self.cause(change)
-            yield f"  {colorize(format_change(change), _COLORS[change.kind])}" + (
+            yield f"  {colorize(diff.format_change(change), _COLORS[change.kind])}" + (
                 f"  {colorize(cause, 'dim')}" if cause else ""
             )
         for read_once in self.read_once:
@@ -87,8 +78,8 @@ class NodeDifference:
         return {
             "path": str(change.location),
             "kind": change.kind,
-            "secret": any(map(is_redacted, sides.values())),
-            **{side: value for side, value in sides.items() if value is not MISSING and not is_redacted(value)},
+            "secret": any(map(diff.is_redacted, sides.values())),
+            **{side: value for side, value in sides.items() if value is not MISSING and not diff.is_redacted(value)},
             "cause": self.cause(change) or None,
         }
 
@@ -100,19 +91,19 @@ def one_sided_nodes(stack: str, old: Mapping[str, object], new: Mapping[str, obj
 
 def rendered_side(prepared: PreparedStack, node: Node, text: str) -> ComparableConfig:
     """Prepare `text`, the machine config that was rendered for a node."""
-    rendered = parse_documents(text)
+    rendered = diff.parse_documents(text)
     if prepared.uses_placeholders:
-        return with_secret_paths(rendered, secret_paths(rendered, rendered))
+        return diff.with_secret_paths(rendered, secret_paths(rendered, rendered))
     with_placeholders = prepared.with_placeholders(node)
-    return with_secret_paths(
-        rendered, secret_paths(rendered, None if with_placeholders is None else parse_documents(with_placeholders))
+    return diff.with_secret_paths(
+        rendered, secret_paths(rendered, None if with_placeholders is None else diff.parse_documents(with_placeholders))
     )
 
 
 def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tuple[ComparableConfig, ComparableConfig]:
     """Prepare `text`, a node's running config, and the node's rendered config, in that order. Raises CliError."""
     try:
-        return comparable_pair(
+        return diff.comparable_pair(
             text,
             prepared.final(node),
             with_placeholders=prepared.with_placeholders(node),
@@ -125,7 +116,7 @@ def running_and_rendered(prepared: PreparedStack, node: Node, text: str) -> tupl
 
 def diff_node(stack: str, node: str, old: ComparableConfig, new: ComparableConfig, cause: Cause) -> NodeDifference:
     fields = immutable_changes(old.documents, new.documents)
-    return NodeDifference(stack, node, compare_for_display(old.redacted, new.redacted), fields=fields, cause=cause)
+    return NodeDifference(stack, node, diff.compare_for_display(old.redacted, new.redacted), fields=fields, cause=cause)
 
 
 def is_real_change(change: Change, side: ComparableConfig) -> bool:

@@ -1,12 +1,13 @@
-"""Decide what a raise does with each of the project's patch files."""
+"""Decide what a raise does with each patch file. The other stacks share patches/, and must not notice the raise."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from talos_stacks.engine.contract_raise.other_stacks import OtherStack
-from talos_stacks.findings import join_names
+from talos_stacks.core.errors import CliError
+from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.findings import FindingsError, join_names
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.contracts.defaults import part_of
 from talos_stacks.machineconfig.contracts.file_edits import Edit, File
@@ -26,14 +27,53 @@ from talos_stacks.machineconfig.contracts.patch_rewrite import (
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS, layer_folders
 from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import Patch, project_path
+from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.releases.compatibility import OLDEST_CONTRACT
-from talos_stacks.machinery.releases.versions import Contract
+from talos_stacks.machinery.releases.versions import Contract, read_contract
+from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.topics import is_scope_condition
+from talos_stacks.project import stack_names
 from talos_stacks.project.lock import is_linked
+from talos_stacks.topology import Topology, load
+from talos_stacks.topology.stackfile import StackFileError
 
 _LOGICAL_LINKS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig")
+
+
+@dataclass(frozen=True)
+class OtherStack:
+    """A stack with a cluster. One whose file is invalid has no topology, and counts as a user of every patch."""
+
+    name: str
+    contract: Contract
+    topology: Topology | None = None
+
+    def uses(self, folder: str) -> bool:
+        """Return whether a folder of patches/ may apply to one of the stack's nodes."""
+        topology = self.topology
+        return topology is None or any(folder in layer_folders(topology, node) for node in topology.nodes)
+
+    def is_unaffected(self, old: Path, new: Path) -> bool:
+        """Return whether two patches folders give every node the same patches, byte for byte."""
+        return self.topology is None or _patch_texts(self.topology, old) == _patch_texts(self.topology, new)
+
+
+def other_stacks(stack: StackFile) -> Iterator[OtherStack]:
+    for name in stack_names(stack.folder):
+        contract = OLDEST_CONTRACT
+        try:
+            if name != stack.name and (other := read(name, stack.folder)).has_cluster:
+                contract = read_contract(get(other.config, "cluster", "versions", "contract")) or contract
+                yield OtherStack(name, contract, load(other.cluster, stack=name))
+        except (CliError, FindingsError, StackFileError):
+            yield OtherStack(name, contract)
+
+
+def _patch_texts(topology: Topology, root: Path) -> dict[str, list[str]]:
+    plan, _ = unchecked_plan(topology, root)
+    return {name: [patch.text for patch in patches] for name, patches in plan.patches.items()}
 
 
 @dataclass(frozen=True)

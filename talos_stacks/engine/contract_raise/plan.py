@@ -8,8 +8,7 @@ from pathlib import Path
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.configs.rendered_configs import prepare
-from talos_stacks.engine.contract_raise.other_stacks import OtherStack, other_stacks
-from talos_stacks.engine.contract_raise.patches import ManualEdit, PatchChanges, PatchPlanner
+from talos_stacks.engine.contract_raise.patches import ManualEdit, OtherStack, PatchChanges, PatchPlanner, other_stacks
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.engine.workspace.editing import edited_content
 from talos_stacks.findings import Finding, did_you_mean, join_names

@@ -14,9 +14,9 @@ from talos_stacks.engine import backend
 from talos_stacks.engine.configs.compare import NodeDifference, running_and_rendered
 from talos_stacks.engine.configs.rendered_configs import PreparedStack
 from talos_stacks.engine.stack_file import StackFile, read
+from talos_stacks.engine.workspace.checks import check_stack
 from talos_stacks.engine.workspace.editing import write_stack_files
 from talos_stacks.engine.workspace.projectfile import FILE as PROJECT_FILE
-from talos_stacks.engine.workspace.stack_check import check_stack
 from talos_stacks.findings import Finding, format_path, plural, secret_placeholder
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.machineconfig.diff import compare

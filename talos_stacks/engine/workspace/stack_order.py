@@ -1,9 +1,4 @@
-"""Order a project's stacks for a rollout, and read several of them concurrently.
-
-Read several stacks concurrently.
-
-This takes processes, not threads: the address map is global to a process, and two clusters may use the same addresses.
-"""
+"""Order a project's stacks for a rollout, and read several of them concurrently."""
 
 import multiprocessing
 import os
@@ -161,7 +156,10 @@ class Unreadable:
 def read_each(
     readers: Mapping[str, Callable[[StackFile], T]], folder: Path, *, at_once: int
 ) -> dict[str, T | Unreadable]:
-    """Call each stack's reader, and return the results in the same order. Both must be picklable."""
+    """Call each stack's reader, and return the results in the same order. Both must be picklable.
+
+    This takes processes, not threads: the address map is global to a process, and two clusters may share addresses.
+    """
     if not readers:
         return {}
     restore_environment(folder)

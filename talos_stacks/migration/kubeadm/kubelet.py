@@ -22,8 +22,7 @@ from talos_stacks.migration.kubeadm.conversion_report import (
     node_patch,
 )
 from talos_stacks.migration.kubeadm.nodes import kubeadm_node_objects, successor_name
-from talos_stacks.migration.kubeadm.object_shapes import WITH_KUBELET_ARGUMENTS
-from talos_stacks.migration.kubeadm.objects import Object, normalize_subnet
+from talos_stacks.migration.kubeadm.objects import WITH_KUBELET_ARGUMENTS, Object, normalize_subnet
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 
 _KUBEADM_DEFAULTS: Mapping[str, Any] = {

@@ -8,8 +8,7 @@ from typing import Any
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import ConversionBuilder, node_patch
-from talos_stacks.migration.kubeadm.object_shapes import WITH_TAINT_EFFECTS
-from talos_stacks.migration.kubeadm.objects import Object
+from talos_stacks.migration.kubeadm.objects import WITH_TAINT_EFFECTS, Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Blank
 from talos_stacks.topology.rules.kubeadm import ADDRESS_REUSE_PLATFORMS

@@ -39,8 +39,6 @@ _SYMLINK = re.compile(r'"([^"\\]+)" in disk\.symlinks')
 _ASSUMED_PREFIX = 24
 _RESERVED_BY_CLOUD = 2
 """The number of addresses at each end of a subnet that a cloud may keep for itself."""
-DISK = UNKNOWN_DISK
-"""The blank for an install disk that the config does not identify."""
 
 
 def install_disk_of(machine: Machine) -> dict[str, Any] | Blank:

@@ -2,11 +2,7 @@
 
 Deleting Kubernetes, Manifests, ManifestSecrets or BootstrapManifests changes nothing in the cluster. BootstrapManifests
 writes only to a new cluster, and detects no drift. RotatedSecrets contacts no node; Rotation rolls its secrets out.
-
-The resources that a foundation and a platform's boot images need.
-
-Guard blocks deleting a foundation while a cluster uses its network. A Password is stored before it is used, so an
-interrupted update reuses it.
+A Password is stored before it is used, so an interrupted update reuses it.
 """
 
 import secrets
