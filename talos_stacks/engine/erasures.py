@@ -68,7 +68,6 @@ def find_erasures(steps: Sequence[PreviewStep], state: StateIndex, report: Progr
 
 
 def descriptions_of(erasures: Sequence[Erasure], unreachable: Collection[str] = ()) -> list[str]:
-    """Return what the user is shown of each erasure."""
     return [erasure.describe(unreachable) for erasure in erasures]
 
 

@@ -70,7 +70,6 @@ class PreviewStep:
 
     @property
     def is_machine_update(self) -> bool:
-        """Whether the step changes a node's VM in place."""
         return self.op == "update" and (self.package, self.kind) in _MACHINES
 
 

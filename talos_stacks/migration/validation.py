@@ -76,8 +76,6 @@ def find_conflicts(topology: Topology, project: Path) -> Iterator[Finding]:
 
 
 def find_foundation_conflicts(foundation: Foundation, stack: str, project: Path) -> Iterator[Finding]:
-    """Report what the foundation of a stack shares with those of the project's other stacks."""
-
     def foundations(name: str) -> list[Foundation]:
         raw = stackfile.read(name, project).config.get("foundation")
         return [load_foundation(raw)] if raw else []

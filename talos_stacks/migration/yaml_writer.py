@@ -53,7 +53,6 @@ class Expression:
 
     @classmethod
     def joining(cls, *terms: str) -> "Expression":
-        """Return the expression that concatenates others."""
         return cls(terms[0] if len(terms) == 1 else f"({' ~ '.join(terms)})")
 
 

@@ -79,7 +79,6 @@ class DesiredState:
 
     @cached_property
     def pending(self) -> PendingChanges:
-        """What differs between the state and the files."""
         return PendingChanges(self.topology, self.state or DeployedState(), lambda node: self.finals.get(node.name, ""))
 
     @property

@@ -231,7 +231,6 @@ def _held_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator
 
 
 def _pending_migrations(topology: Topology, observed: ClusterObservation) -> Iterator[str]:
-    """Yield the nodes that still run kubeadm, and their replacements."""
     migration = topology.migration
     successors = {node.replaces: node.name for node in migration.order} if migration else {}
     members = {membership.info.hostname for membership in observed.etcd.etcd.members}

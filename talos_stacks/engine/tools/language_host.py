@@ -114,11 +114,9 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         return plugin_pb2.PluginInfo()
 
     def About(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """Describe the interpreter for ``pulumi about``."""
         return language_pb2.AboutResponse(executable=sys.executable, version=platform.python_version())
 
     def GetProgramDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
-        """List the installed packages, as ``pulumi about`` shows them."""
         packages = sorted({(d.metadata["Name"], d.version) for d in metadata.distributions()})
         dependencies = [language_pb2.DependencyInfo(name=name, version=version) for name, version in packages]
         return language_pb2.GetProgramDependenciesResponse(dependencies=dependencies)

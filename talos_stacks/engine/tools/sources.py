@@ -53,12 +53,10 @@ def current_platform() -> str:
 
 
 def parse_checksums(text: str) -> dict[str, str]:
-    """Return the SHA-256 of each file in the output of ``sha256sum``."""
     return {name: digest.lower() for digest, name in re.findall(r"^([0-9a-fA-F]{64}) [ *](\S+)\r?$", text, re.M)}
 
 
 def format_checksums(checksums: Mapping[str, str]) -> str:
-    """Return the SHA-256 of each file as ``sha256sum`` prints it."""
     return "".join(f"{checksum}  {name}\n" for name, checksum in checksums.items())
 
 

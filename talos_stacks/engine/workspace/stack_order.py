@@ -125,7 +125,6 @@ class StackOrder:
         return [str(read(name, self.folder).locate(item)) for name in self.names for item in self.findings(name)]
 
     def errors(self) -> list[str]:
-        """Return the errors of the stack files and of the order."""
         return [*dict.fromkeys(stack.error for stack in self.stacks.values() if stack.error), *self.order_errors()]
 
     def _paths(self, name: str) -> dict[str, tuple[str, ...]]:
@@ -141,7 +140,6 @@ class StackOrder:
 
 
 def check_stack_order(file: StackFile, topology: Topology) -> Iterator[Finding]:
-    """Report the errors in a cluster's ``rollout.after``."""
     if topology.rollout.after:
         yield from StackOrder.read(file.folder).findings(file.name)
 

@@ -42,7 +42,6 @@ class ComponentConverter:
     replaced: frozenset[str] = frozenset()
 
     def convert(self) -> None:
-        """Convert every setting, and report those that Talos does not support."""
         for name, arguments in self.running.arguments.items():
             self.special.get(name, self._convert_argument)(arguments)
         for volume in self.running.volumes:

@@ -131,7 +131,6 @@ class ClusterConfiguration:
         return self._get(str, *path)
 
     def has(self, *path: str) -> bool:
-        """Return whether a path has a non-empty value."""
         return self.value(*path) not in (None, "", [], {})
 
     def value(self, *path: str | int) -> Any:

@@ -161,7 +161,6 @@ def _convert_admission(existing: SourceCluster, argument: Argument, out: Convers
 def _report_changed_defaults(
     existing: SourceCluster, arguments: Mapping[str, tuple[Argument, ...]], out: ConversionBuilder
 ) -> None:
-    """Report unset flags whose default differs on Talos."""
     config = existing.configuration
     if "anonymous-auth" not in arguments:
         why = "defaults to false on Talos, so anonymous health checks fail; authenticate them, or use TCP checks"

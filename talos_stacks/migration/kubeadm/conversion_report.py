@@ -100,7 +100,6 @@ class ConversionBuilder:
         parent[path[-1]] = Commented(value, notes) if notes else value
 
     def reject_unused_waivers(self) -> None:
-        """Reject each waiver that matches no finding."""
         used = {waived.finding.check for waived in self.waived}
         waivable = [finding.check for finding in self.unsupported if finding.check]
         for name in self._waivers:

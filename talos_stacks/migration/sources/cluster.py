@@ -18,6 +18,7 @@ from talos_stacks.migration.talos.machine import IPV4_HINT
 
 
 async def read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
+    """Query every machine that has a Kubernetes Node."""
     address_map.use({}, address_map.Proxies([str(endpoint)]))
     async with WaitOptions(timeout=30).client_pool(credentials) as client_pool:
         control_plane = NodeRef(str(endpoint), str(endpoint))

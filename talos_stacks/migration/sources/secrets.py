@@ -138,7 +138,6 @@ class SourceSecrets:
         return next((self._names[key] for key, own in self.values.items() if own == value), None)
 
     def mask_json(self, value: Any) -> Any:
-        """Return a copy of JSON data without secrets in its strings."""
         return map_strings(self.mask, value)
 
     @contextmanager

@@ -147,6 +147,7 @@ def _has_tpm_key(machine: Machine) -> bool:
 
 
 def name_images(cluster: dict[str, Any]) -> None:
+    """Rename the images of a stack file's ``cluster``, also in its nodes."""
     images, nodes = cluster.get("images", {}), cluster["nodes"]
     names = {DEFAULT_IMAGE: DEFAULT_IMAGE}
     for old, image in images.items():

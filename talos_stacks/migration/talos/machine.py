@@ -193,7 +193,6 @@ class Machine:
 
     @property
     def installer(self) -> str:
-        """The installer image in the config, or an empty string."""
         return str(self.configuration.find("machine", "install", "image") or "")
 
     @property

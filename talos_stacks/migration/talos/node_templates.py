@@ -48,14 +48,12 @@ _METHODS = ("get", "items", "keys", "values")
 
 
 def is_manifest(title: str, path: Path) -> bool:
-    """Return whether a path of a config holds the text of an inline manifest."""
     if title == MAIN:
         return path[:2] == ("cluster", "inlineManifests") and path[3:] == ("contents",)
     return kind_of(title) == "KubeInlineManifestConfig" and path == ("manifest",)
 
 
 def is_long_text(value: object) -> bool:
-    """Return whether a value is too long to be written in a template."""
     return isinstance(value, str) and len(value) > _LONG_TEXT
 
 

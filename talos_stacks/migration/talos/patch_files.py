@@ -81,10 +81,7 @@ def _has_only_deletions(section: Section) -> bool:
 
 
 def _titles(sections: Iterable[Section]) -> set[str]:
-    titles: set[str] = set()
-    for section in sections:
-        titles.update(placed.setting.title for placed in section.settings)
-    return titles
+    return {placed.setting.title for section in sections for placed in section.settings}
 
 
 def _in_all(section: Section) -> Section:

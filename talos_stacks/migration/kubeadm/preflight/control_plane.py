@@ -150,7 +150,6 @@ def check_stacked_etcd(cluster: PreflightCluster) -> Iterator[Finding]:
 
 
 def check_etcd_versions(cluster: PreflightCluster) -> Iterator[Finding]:
-    """Find members whose etcd version is incompatible with Talos's."""
     talos = cluster.plan.talos
     joining = ETCD.get(talos.contract)
     if joining is None:

@@ -108,7 +108,6 @@ def bootstrap_token(cluster: PreflightCluster, token: tuple[str, str]) -> str:
 
 
 def remediation_files(cluster: PreflightCluster, token: tuple[str, str] | None) -> dict[str, str]:
-    """Return the contents of the remediation files, by file name."""
     files = {"health-probe.yaml": health_probe()}
     if values := cilium_values(cluster):
         files["cilium-values.yaml"] = values

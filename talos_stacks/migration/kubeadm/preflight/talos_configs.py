@@ -39,7 +39,6 @@ def _token_settings(cluster: SourceCluster) -> TokenSettings:
 
 
 def _token_patch(kubeadm: TokenSettings, config: Configuration) -> str:
-    """Return a patch with these settings, in the format of the config's contract."""
     issuer, *others = kubeadm.issuers
     if config.of_kind(SERVICE_ACCOUNT_KIND):
         values = {"issuer": {"issuerURL": issuer}, "accepted": {"issuers": others, "audiences": kubeadm.audiences}}
