@@ -219,3 +219,19 @@ new_stack_option = click.option(
     metavar="NAME",
     help="the name of the new stack",
 )
+_CI_SECTIONS = {"github": "github-actions", "gitlab": "gitlab-ci", "operator": "pulumi-kubernetes-operator"}
+extras_options = combine(
+    click.option("--ci", type=click.Choice(tuple(_CI_SECTIONS)), help="add the pipelines for this system"),
+    click.option("--renovate", is_flag=True, help="add the settings for Renovate"),
+)
+"""The options with which `new` and `update` add pipelines and Renovate to a project."""
+
+
+def selected_extras(ci: str | None, renovate: bool) -> list[str]:
+    extras = [ci] if ci else []
+    return [*extras, "renovate"] if renovate else extras
+
+
+def next_step_for(ci: str) -> str:
+    """Return the line that says where the user finds the settings of a CI system."""
+    return f"to set up the pipelines, read `talos-stacks manual docs/how-to/ci.md#{_CI_SECTIONS[ci]}`"

@@ -21,7 +21,7 @@ def read_manual(citation: str) -> str:
     page = _find_page(name)
     text = (_FOLDER / page).read_text(encoding="utf-8")
     if anchor:
-        sections = dict(_sections(text))
+        sections = dict(reversed(list(_sections(text))))  # As in a browser, a repeated heading means the first.
         if anchor not in sections:
             raise CliError(
                 f"docs/{page} has no section {anchor}{did_you_mean(anchor, sections)};"

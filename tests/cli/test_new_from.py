@@ -103,6 +103,24 @@ def test_listed_values_are_enough_for_a_copy_without_findings(source, project, r
     assert "second: no findings" in out and "used in both" not in err
 
 
+def test_cluster_key_may_lack_its_namespace(project, run):
+    (project / "Pulumi.prod.yaml").write_text(PROD.replace("talos-stacks:cluster", "cluster"))
+    assert needed(run, "prod").keys() == ANSWERS.keys()
+
+
+def test_comment_is_not_a_cluster(project, run):
+    (project / "Pulumi.base.yaml").write_text("# has no talos-stacks:cluster\nconfig: { other:region: east }\n")
+    code, _, err = run("new", "second", "--from", "base")
+    assert code == 1 and "has no cluster" in err
+
+
+def test_link_among_the_patches_stays_a_link(project, run):
+    write_files(project, {"Pulumi.prod.yaml": PROD.encode(), "ours.yaml": b"", "patches/stack/prod/.gitkeep": b""})
+    (project / "patches/stack/prod/.ours.yaml").symlink_to("../../../ours.yaml")
+    assert run("new", "staging", "--from", "prod", *options(ANSWERS))[0] == 0
+    assert (project / "patches/stack/staging/.ours.yaml").is_symlink()
+
+
 def test_prompts_lead_to_another_subnet(project, run, monkeypatch):
     (project / "Pulumi.prod.yaml").write_text(PROD)
     lines = ["prod", "staging", "10.8.0.10", "10.8.0.11", "S2", "10.8.0.12", "10.8.0.0/24", "10.8.0.1", *[""] * 4]
@@ -124,6 +142,7 @@ def test_prompts_lead_to_another_subnet(project, run, monkeypatch):
     [
         (["prod", "--from=prod"], "Pulumi.prod.yaml exists"),
         (["../b", "--from=prod"], "is not a valid name"),
+        (["b", "--from="], "no stack"),
         (["b", "--from=prd"], "no stack prd"),
         (["b", "--from=prod", "--force"], "--force does not apply"),
         (["b", "--from=prod", "--set=workers=none"], "give one address for each"),

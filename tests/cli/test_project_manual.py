@@ -42,6 +42,12 @@ def test_citation_prints_only_its_section(citation, run):
     assert code == 0 and out.startswith("## Retire a node\n") and "\n## " not in out and "<!--" not in out
 
 
+def test_repeated_heading_means_the_first(run, tmp_path, monkeypatch):
+    (tmp_path / "page.md").write_text("## Limits\n\nfirst\n\n## Limits\n\nsecond\n")
+    monkeypatch.setattr("talos_stacks.project.manual._FOLDER", tmp_path)
+    assert run("manual", "page#limits")[1] == "## Limits\n\nfirst\n"
+
+
 def test_index_and_pages_are_printed_outside_of_a_project(run, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert "how-to/upgrade.md" in run("manual")[1]

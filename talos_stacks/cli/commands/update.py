@@ -4,8 +4,7 @@ from collections.abc import Iterator
 
 import click
 
-from talos_stacks.cli.decorators import command, yes_option
-from talos_stacks.cli.extras import extras_options, next_step_for, selected_extras
+from talos_stacks.cli.decorators import command, extras_options, next_step_for, selected_extras, yes_option
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.output.confirm import confirm
 from talos_stacks.cli.output.reports import diff_lines, section
@@ -46,7 +45,6 @@ _CONFLICT = 2
 @extras_options
 @yes_option
 def run(options: Options, dry_run: bool, ci: str | None, renovate: bool) -> int:
-    """Plan, report, confirm and apply the update."""
     folder = resolve_project(options)
     for finding in unguarded_workflows(folder):
         warn(str(finding))

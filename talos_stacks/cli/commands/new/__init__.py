@@ -23,9 +23,8 @@ from talos_stacks.cli.commands.new.questions import (
     unaffected_keys,
     value_error,
 )
-from talos_stacks.cli.commands.new.second_stack import copy_patches, copy_stack
-from talos_stacks.cli.decorators import PATH, command
-from talos_stacks.cli.extras import extras_options, next_step_for, selected_extras
+from talos_stacks.cli.commands.new.second_stack import copy_stack
+from talos_stacks.cli.decorators import PATH, command, extras_options, next_step_for, selected_extras
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.core.console.terminal import print_progress, print_result, warn, wrap
 from talos_stacks.core.errors import CliError
@@ -99,8 +98,7 @@ class NewOptions(Options):
 @extras_options
 @click.option("--force", is_flag=True, help="overwrite an existing stack file that differs")
 def run(options: NewOptions) -> int:
-    """Collect and validate the answers, write the files, and print the next steps."""
-    if options.source:
+    if options.source is not None:
         return _copy(options, options.source)
     if options.folder is None:
         raise CliError("name the project folder, as in `talos-stacks new homelab`, or . to add a stack to this one")
@@ -117,16 +115,10 @@ def _copy(options: NewOptions, source: str) -> int:
     else:
         folder = resolve_project(options)
         assignments += [f"name={options.folder}"] if options.folder else []
-    stack = copy_stack(folder, source, _parse_assignments(assignments))
-    copy_patches(folder / "patches", stack.patches)
-    for old, new in stack.patches.items():
-        print_progress(f"copied patches/{old}/ to patches/{new}/; change any value there that belongs to {source}")
-    write_all({f"Pulumi.{stack.name}.yaml": stack.text}, folder, force=False)
-    if stack.secrets:
-        print_progress(f"not copied from {source}: {', '.join(stack.secrets)}")
-    for warning in stack.plan.warnings:
+    plan = copy_stack(folder, source, _parse_assignments(assignments))
+    for warning in plan.warnings:
         warn(warning)
-    print_result("\n".join(_next_steps(folder, stack.name, stack.plan.topology, stack.plan.secrets)))
+    print_result("\n".join(_next_steps(folder, plan.topology.stack, plan.topology, plan.secrets)))
     return 0
 
 
@@ -265,7 +257,6 @@ _VERSION_COMMENTS = {
 
 
 def _stack_file(cluster: Mapping[str, Any]) -> str:
-    """Return the text of a stack file."""
     versions = {
         key: Commented(value, (_VERSION_COMMENTS[key],)) if key in _VERSION_COMMENTS else value
         for key, value in cluster["versions"].items()

@@ -6,7 +6,6 @@ import shutil
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -22,19 +21,14 @@ from talos_stacks.findings import Path as KeyPath
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load as load_yaml
-from talos_stacks.project import LOCK_FILE, cluster_stacks
+from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.shared_files import read_shared_file
-from talos_stacks.topology import Topology, load, stackfile
+from talos_stacks.project.write_files import write_all
+from talos_stacks.topology import Topology, copying, load, stackfile
 from talos_stacks.topology.claims import SHARED_WITH_STACK, duplicate_claims
-from talos_stacks.topology.copying import (
-    copied_node_name,
-    independent_copy,
-    keys_to_change,
-    set_value,
-    values_in,
-    without_retiring_nodes,
-)
+from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.document import StackDocument, edit_cluster, without_secrets
+from talos_stacks.topology.stackfile.syntax import short_key
 from talos_stacks.topology.types import LABEL
 
 _NAME, _ENDPOINT = ("name",), ("endpoint",)
@@ -43,35 +37,24 @@ _NETWORK = (("network", "nodes"), ("network", "gateway"), ("network", "nameserve
 _ROLE_LISTS = ("controlplanes", "workers")
 
 
-@dataclass(frozen=True)
-class SecondStack:
-    """A valid stack that has not been written yet."""
-
-    name: str
-    text: str
-    plan: Plan
-    secrets: Sequence[str]
-    """The config keys of the original that were not copied."""
-    patches: Mapping[str, str]
-    """The directories below patches/ that apply only to the original, each with the name of its copy."""
-
-
-def copy_stack(folder: Path, source: str, given: Mapping[str, str]) -> SecondStack:
-    """Return a copy of a stack with the ``given`` answers, and prompt for the others. Raises CliError."""
+def copy_stack(folder: Path, source: str, given: Mapping[str, str]) -> Plan:
+    """Write a valid copy of a stack with the ``given`` answers, and prompt for the others. Raises CliError."""
     try:
         path = stackfile.path_of(source, folder)
     except stackfile.NoStackError as error:
         raise CliError(str(error)) from None
-    if source not in cluster_stacks(folder):
+    content = path.read_bytes()
+    config = mapping(StackDocument.parse(path.name, content).values.get("config"))
+    if not any(short_key(key) == "cluster" for key in config):
         raise CliError(f"{path.name} has no cluster; --from copies only a cluster, so copy a foundation by hand")
-    content, secrets = without_secrets(path.name, path.read_bytes())
+    content, secrets = without_secrets(path.name, content)
     read_shared = partial(read_shared_file, folder)
     document = StackDocument.parse(path.name, content).merged(read_shared)
     cluster = document.values["config"][document.cluster_path[1]]
     original = load(cluster, stack=source)
     name = _new_name(folder, given)
-    base = independent_copy(cluster, original, name or "second")
-    form = _Form(base, keys_to_change(base, original, name or "second"), given)
+    base = copying.independent_copy(cluster, original, name or "second")
+    form = _Form(base, copying.keys_to_change(base, original, name or "second"), given)
     if not sys.stdin.isatty() and (missing := list(form.missing(has_name=bool(name)))):
         raise CliError("\n".join([f"these values must differ from those of {source}; nothing was written:", *missing]))
     patches = _patches_to_copy(folder, original, name)
@@ -87,23 +70,30 @@ def copy_stack(folder: Path, source: str, given: Mapping[str, str]) -> SecondSta
         print_progress("\n".join(["", "The stack is invalid:", *(f"  {error}" for error in errors), ""]))
         form.ask([*(key for key in _NETWORK if key in form.values), *form.keys], errors)
     # The entries of a list keep their text only if it does not lose some of them while the others change.
-    content = edit_cluster(path.name, content, without_retiring_nodes(cluster), read_shared)
+    content = edit_cluster(path.name, content, copying.without_retiring_nodes(cluster), read_shared)
     text = edit_cluster(path.name, content, changed, read_shared).decode()
     text = re.sub(rf"--stack {re.escape(source)}(?![\w-])", f"--stack {name}", text)  # in the comments
-    return SecondStack(name=name, text=text, plan=plan, secrets=secrets, patches=patches)
+    _copy_patches(folder / "patches", patches)
+    for old, new in patches.items():
+        print_progress(f"copied patches/{old}/ to patches/{new}/; change any value there that belongs to {source}")
+    write_all({f"Pulumi.{name}.yaml": text}, folder, force=False)
+    if secrets:
+        print_progress(f"not copied from {source}: {', '.join(secrets)}")
+    return plan
 
 
 def _patches_to_copy(folder: Path, original: Topology, name: str) -> dict[str, str]:
-    renamed = {f"node/{node.name}": f"node/{copied_node_name(node.name, original, name)}" for node in original.nodes}
-    directories = {f"stack/{original.stack}": f"stack/{name}", **renamed}
+    """Return the directories below patches/ that apply only to the original, each with the name of its copy."""
+    directories = {f"stack/{original.stack}": f"stack/{name}"}
+    for node in original.nodes:
+        directories[f"node/{node.name}"] = f"node/{copying.copied_node_name(node.name, original, name)}"
     root = folder / "patches"
     return {old: new for old, new in directories.items() if (root / old).is_dir() and not (root / new).exists()}
 
 
-def copy_patches(root: Path, directories: Mapping[str, str]) -> None:
-    """Copy each directory below a patches folder to its new name."""
+def _copy_patches(root: Path, directories: Mapping[str, str]) -> None:
     for old, new in directories.items():
-        shutil.copytree(root / old, root / new)
+        shutil.copytree(root / old, root / new, symlinks=True)  # A link may point to a file that must stay out of Git.
 
 
 def _new_name(folder: Path, given: Mapping[str, str]) -> str:
@@ -127,7 +117,7 @@ class _Form:
 
     def __init__(self, base: dict[str, Any], keys: Mapping[KeyPath, str], given: Mapping[str, str]) -> None:
         self._base = base
-        self.values = dict(values_in(base))
+        self.values = dict(copying.values_in(base))
         self.keys = {key: thing for key, thing in keys.items() if not self._is_derived(key, keys)}
         self.answers: dict[KeyPath, str] = {}
         for key, text in given.items():
@@ -162,7 +152,6 @@ class _Form:
         return dict(zip(keys, addresses, strict=True))
 
     def missing(self, *, has_name: bool) -> Iterator[str]:
-        """Yield a line for each key without an answer."""
         if not has_name:
             yield "--set name=…: the name of the new cluster and its stack"
         for key in self.keys:
@@ -188,7 +177,7 @@ class _Form:
         cluster = copy.deepcopy(self._base)
         for key, text in self.answers.items():
             try:
-                set_value(cluster, key, _parse(text, self.values.get(key)))
+                copying.set_value(cluster, key, _parse(text, self.values.get(key)))
             except (LookupError, TypeError, AttributeError):
                 raise CliError(f"--set {format_path(key)}: the stack file has no place for this key") from None
             addresses = zip(split_words(_text(self.values.get(key, ""))), split_words(text), strict=False)
@@ -197,7 +186,7 @@ class _Form:
         for index, node in enumerate(self._base["nodes"]):
             address, vm_id = self.answers.get(("nodes", index, "address")), ("nodes", index, "vmId")
             if address and self._has_default_vm_id(node) and vm_id not in self.answers:
-                set_value(cluster, vm_id, default_vm_id(cluster, address).get("vmId"))
+                copying.set_value(cluster, vm_id, default_vm_id(cluster, address).get("vmId"))
         return cluster
 
 
@@ -225,7 +214,7 @@ def _validate(
         root = folder / "patches"
         if patches:  # The project gets the copies only if the stack is valid.
             root = shutil.copytree(root, Path(scratch, "patches"))
-            copy_patches(root, patches)
+            _copy_patches(root, patches)
             with suppress(FileNotFoundError):
                 shutil.copy(folder / LOCK_FILE, scratch)
         try:
