@@ -119,7 +119,6 @@ def selected_stacks(options: Options, *, clusters: bool = True) -> tuple["StackF
 
 
 def selected_stack_names(options: Options) -> tuple[str, ...]:
-    """Return the name given with --stack, or the names of all stacks."""
     if options.stack:
         return (options.stack,)
     folder = resolve_project(options)

@@ -33,7 +33,6 @@ class StackRef:
 
     @property
     def folder(self) -> Path:
-        """The project folder."""
         return self.path.parent
 
 
@@ -48,7 +47,6 @@ def is_simulated() -> bool:
 
 
 def stack_names(folder: Path) -> tuple[str, ...]:
-    """Return the names of the stacks that have a file in a directory."""
     stacks = (path.name.removeprefix("Pulumi.").removesuffix(".yaml") for path in folder.glob("Pulumi.*.yaml"))
     return tuple(sorted(filter(None, stacks)))
 
@@ -108,13 +106,11 @@ def _describes_cluster(stack_file: Path) -> bool:
 
 
 def no_stack_file_message(folder: Path) -> str:
-    """Return the error for a project without a stack file."""
     hints = [*map(str, ignored_stack_files(folder))] or ["create Pulumi.NAME.yaml from one of the examples"]
     return "; ".join([f"there is no stack file in {folder}", *hints])
 
 
 def no_project_message() -> str:
-    """Return the error for a command that needs a project and runs outside of one."""
     return f"there is no project in {Path.cwd()} or above it; create one with `talos-stacks new`"
 
 

@@ -40,7 +40,6 @@ class EnvironmentAction(Enum):
 def plan_environment(
     project: Path, built_in_patches: Mapping[str, Path], *, requirements_change: bool
 ) -> EnvironmentAction:
-    """Return what .venv needs."""
     venv = project / _VENV
     target = Path(os.path.realpath(venv))
     if not target.exists():  # without a virtual environment to read, `talos-stacks setup` creates one
@@ -51,9 +50,8 @@ def plan_environment(
         if requirements_change and _hides_pinned_packages(target):
             return EnvironmentAction.REBUILD
         return EnvironmentAction.KEEP if reads_running_installation(target) else EnvironmentAction.LINK
-    if target == Path(sys.prefix).resolve() or (
-        not requirements_change and _has_this_release(target, built_in_patches)
-    ):
+    is_running = target == Path(sys.prefix).resolve()
+    if is_running or (not requirements_change and _has_this_release(target, built_in_patches)):
         return EnvironmentAction.KEEP
     return EnvironmentAction.REBUILD
 

@@ -32,7 +32,6 @@ def keep_out_of_git(path: Path, *, always: bool = False) -> None:
 
 
 def is_tracked(folder: Path, name: str) -> bool:
-    """Return whether Git tracks a path below a folder."""
     return _succeeds(folder, "--literal-pathspecs", "ls-files", "--error-unmatch", "--", name)
 
 

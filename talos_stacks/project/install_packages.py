@@ -55,7 +55,6 @@ def without_comment(entry: str) -> str:
 
 
 def without_hashes(entry: str) -> str:
-    """Return an entry without its ``--hash`` options and its final newline."""
     return HASH_OPTION.sub("", entry).removesuffix("\n")
 
 

@@ -28,7 +28,6 @@ class InventoryError(Exception):
 
 
 def file_name(stack: str) -> str:
-    """Return the path of a stack's inventory in the project."""
     return f"hardware/{stack}.json"
 
 
@@ -74,9 +73,6 @@ def _validate(value: object, fields: Mapping[str, type], location: str) -> None:
     for key, kind in fields.items():
         if not isinstance(value, dict) or not isinstance(value.get(key), kind):
             raise ValueError(f"{location} needs {key} of type {kind.__name__}")
-        if (
-            kind is list
-            and fields in (DISK_FIELDS, LINK_FIELDS)
-            and not all(isinstance(item, str) for item in value[key])
-        ):
+        holds_strings = kind is list and fields in (DISK_FIELDS, LINK_FIELDS)
+        if holds_strings and not all(isinstance(item, str) for item in value[key]):
             raise ValueError(f"{location}.{key} must be a list of strings")

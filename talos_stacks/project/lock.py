@@ -102,7 +102,6 @@ class FileHistory:
 
 @cache
 def file_history() -> FileHistory:
-    """Return the history that ships with the package."""
     return FileHistory(**json.loads(HISTORY_FILE.read_text(encoding="utf-8")))
 
 

@@ -126,15 +126,11 @@ def missing_head_reason(project: Path) -> str:
     try:
         _git(project, "rev-parse", "--git-dir")
     except CliError as error:
-        is_in_repository = any((folder / ".git").exists() for folder in (project, *project.parents))
-        return (
-            f"the repository cannot be read ({error})" if is_in_repository else "the project is not in a Git repository"
-        )
-    return (
-        ""
-        if _git(project, "rev-list", "--max-count=1", "--ignore-missing", "HEAD", "--")
-        else "the repository has no commit"
-    )
+        if any((folder / ".git").exists() for folder in (project, *project.parents)):
+            return f"the repository cannot be read ({error})"
+        return "the project is not in a Git repository"
+    has_commit = _git(project, "rev-list", "--max-count=1", "--ignore-missing", "HEAD", "--")
+    return "" if has_commit else "the repository has no commit"
 
 
 def resolve_commit(project: Path, revision: str) -> str:

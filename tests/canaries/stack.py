@@ -22,8 +22,7 @@ from talos_stacks.components.state.migrations import StateReader
 from talos_stacks.cli.commands import diff, preview
 from talos_stacks.cli.commands.preview import changes
 from talos_stacks.cli.main import main
-from talos_stacks.cli.output.html_report import Page, html
-from talos_stacks.cli.output.html_report.page import grouped
+from talos_stacks.cli.output.html_report import Page, grouped, html
 from talos_stacks.core.secrets import masking
 from talos_stacks.engine import backend, stack_state
 from talos_stacks.engine.cluster import running_configs

@@ -34,7 +34,6 @@ _EPILOG = """examples:
 @stack_option()
 @click.option("--fetch", metavar="ID", help="check the approval of these plans, and download them")
 def run(options: Options, fetch: str | None) -> int:
-    """Print the ID of this run's plans, or fetch the approved ones."""
     if not os.environ.get("GITHUB_ACTIONS"):
         raise CliError("this command runs only in GitHub Actions; elsewhere, confirm with `talos-stacks up`")
     folder = resolve_project(options)

@@ -34,7 +34,6 @@ _TOO_LONG = "**This text is too long to post, so none of it is shown here. Read 
 @click.argument("file", help="the file with the text, or - for standard input")
 @click.option("--issue", metavar="TITLE", help="write to the issue with this title instead")
 def run(options: Options, file: str, issue: str | None) -> int:
-    """Post the text, or update what an earlier pipeline posted."""
     text = read_input(file)
     with client_for_ci(os.environ) as host:
         if len(text) > host.max_length:

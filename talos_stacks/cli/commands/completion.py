@@ -20,7 +20,6 @@ _EPILOG = """examples:
 @command("completion", help=_ABOUT, epilog=_EPILOG)
 @click.argument("shell", type=click.Choice(_SHELLS), metavar="SHELL", help=f"one of {', '.join(_SHELLS)}")
 def run(_: Options, shell: str) -> int:
-    """Print the script."""
     completion = get_completion_class(shell)
     assert completion  # noqa: S101 - click has all of these shells
     print_verbatim(completion(root, {}, "talos-stacks", COMPLETION_VARIABLE).source().rstrip())

@@ -47,7 +47,6 @@ _EPILOG = """examples:
 @stack_option()
 @output_option()
 def run(options: Options) -> int:
-    """Print a bill for each stack."""
     bills = {stack.name: _build_bill(stack) for stack in selected_stacks(options, clusters=False)}
     if options.output == "json":
         print_json([_to_json(name, bill) for name, bill in bills.items()])

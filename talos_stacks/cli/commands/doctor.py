@@ -8,20 +8,9 @@ from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, named_stack, resolve_project
 from talos_stacks.core.console.terminal import colorize, print_json, print_result
 from talos_stacks.engine.configs.rendered_configs import prepare
+from talos_stacks.engine.doctor import machine
 from talos_stacks.engine.doctor.backend import check_backend
 from talos_stacks.engine.doctor.cluster import check_deployed_cluster
-from talos_stacks.engine.doctor.machine import (
-    check_ca_bundle,
-    check_factory_and_clock,
-    check_language_host,
-    check_namespaces,
-    check_nodes,
-    check_plugins,
-    check_proxy,
-    check_pulumi,
-    check_tools,
-    check_virtualenv,
-)
 from talos_stacks.engine.doctor.platform import check_bmcs, check_hardware, check_platform
 from talos_stacks.engine.doctor.results import CheckTarget, notice, passed
 from talos_stacks.engine.passphrase import ask_for_passphrase
@@ -31,17 +20,17 @@ from talos_stacks.findings import Finding, Severity
 from talos_stacks.project import stack_names
 
 _CHECKS = (
-    check_pulumi,
-    check_language_host,
-    check_virtualenv,
-    check_plugins,
-    check_tools,
-    check_namespaces,
+    machine.check_pulumi,
+    machine.check_language_host,
+    machine.check_virtualenv,
+    machine.check_plugins,
+    machine.check_tools,
+    machine.check_namespaces,
     check_backend,
-    check_proxy,
-    check_ca_bundle,
-    check_factory_and_clock,
-    check_nodes,
+    machine.check_proxy,
+    machine.check_ca_bundle,
+    machine.check_factory_and_clock,
+    machine.check_nodes,
     check_bmcs,
     check_hardware,
     check_platform,
@@ -86,7 +75,6 @@ _STATES = {
 @stack_option("PULUMI_STACK, or the project's only stack")
 @output_option()
 def run(options: Options) -> int:
-    """Run all checks concurrently and print their results."""
     folder = resolve_project(options)
     names, name = stack_names(folder), named_stack(options)
     if not name and len(names) == 1:

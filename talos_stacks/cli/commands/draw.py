@@ -37,7 +37,6 @@ The stacks of this project, drawn from their stack files by `talos-stacks draw -
 )
 @click.option("--write", is_flag=True, help=f"write the diagrams of all stacks to {DOCUMENT}")
 def run(options: Options, write: bool) -> int:
-    """Print the diagrams, or write the page."""
     if write:
         if options.stack:
             raise CliError("--write draws all stacks; omit --stack")
@@ -59,7 +58,6 @@ def run(options: Options, write: bool) -> int:
 
 
 def render_sections(stacks: Iterable[StackFile]) -> Iterator[str]:
-    """Yield a Markdown section with the diagram and the table of each stack."""
     for stack in stacks:
         diagram = _load_diagram(stack)
         yield (f"## {stack.name}\n\n```mermaid\n{diagram.mermaid()}```\n\n```text\n{diagram.text()}```")

@@ -14,17 +14,9 @@ from talos_stacks.core.secrets.formats import has_secret_object
 from talos_stacks.core.trees import map_strings, walk
 from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.machineconfig import paths
 from talos_stacks.machineconfig.final_config import SampledPaths
-from talos_stacks.machineconfig.paths import (
-    ConfigPath,
-    Path,
-    find_setting,
-    format_config_path,
-    leaves,
-    normalize_path,
-    similar_paths,
-    value_at,
-)
+from talos_stacks.machineconfig.paths import ConfigPath, Path
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
@@ -56,15 +48,14 @@ HIDDEN = "(hidden)"
 @stack_option("the one that has this node")
 @output_option()
 def run(options: Options, node_name: str, path: str) -> int:
-    """Explain one path in one node's machine config."""
     prepared = prepare(_select_stack(options, node_name))
     node = prepared.node(node_name)
     origins = prepared.origins(node)
     sampled = prepared.sampled_paths(node)
     entries = [_without_sample(entry, sampled) for entry in _explain_path(origins, path.rstrip("."))]
     if not entries:
-        deleted_paths = (format_config_path(title, removed) for title, removed, _ in origins.removed)
-        similar = similar_paths(origins.documents, path, deleted_paths)
+        deleted_paths = (paths.format_config_path(title, removed) for title, removed, _ in origins.removed)
+        similar = paths.similar_paths(origins.documents, path, deleted_paths)
         hint = f"; similar paths: {with_all_markers(', '.join(similar))}" if similar else ""
         raise CliError(f"{node.name} has no value at {path}, and no patch deletes one{hint}")
     if options.output == "json":
@@ -89,7 +80,6 @@ class Explanation:
 
     @property
     def location(self) -> ConfigPath:
-        """The document and the path."""
         return ConfigPath(self.title, self.path)
 
 
@@ -104,8 +94,8 @@ def _without_sample(entry: Explanation, sampled: SampledPaths) -> Explanation:
 def _explain_path(origins: Origins, text: str) -> list[Explanation]:
     """Return each value under a path in document order, followed by the values deleted there."""
     present: dict[ConfigPath, Explanation] = {}
-    for title, path in find_setting(origins.documents, text):
-        for leaf, _ in leaves(value_at(origins.documents[title], path), path):
+    for title, path in paths.find_setting(origins.documents, text):
+        for leaf, _ in paths.leaves(paths.value_at(origins.documents[title], path), path):
             present[ConfigPath(title, leaf)] = Explanation(title, leaf, origins.steps(title, leaf))
     deleted = (Explanation(*entry) for entry in origins.removed)
     return [
@@ -116,9 +106,9 @@ def _explain_path(origins: Origins, text: str) -> list[Explanation]:
 
 def _is_at(location: ConfigPath, text: str) -> bool:
     """Return whether a location or its setting is at or below the path that the user typed, ignoring brackets."""
-    wanted = normalize_path(text)
+    wanted = paths.normalize_path(text)
     for spelling in (str(location), ".".join(map(str, location.setting))):
-        path = normalize_path(spelling)
+        path = paths.normalize_path(spelling)
         if path == wanted or path.startswith((f"{wanted}.", f"{wanted}:")):
             return True
     return False

@@ -128,7 +128,6 @@ def _files(prepared: PreparedStack, deployed: DeployedState, configs: Mapping[st
 
 
 def _readme(prepared: PreparedStack, deployed: DeployedState, pending: Sequence[str]) -> str:
-    """Return a README with the day-2 commands, filled in for this cluster."""
     topology = prepared.plan.topology
     node, versions = topology.controlplanes[0], topology.versions
     (address,) = deployed.deployed_addresses(topology, [node.address])

@@ -59,7 +59,6 @@ class ImportOptions(Options):
 
     @property
     def declared(self) -> Sequence[NodeSpec]:
-        """The nodes that --control-plane and --worker describe."""
         return (*self.control_planes, *self.workers)
 
 
@@ -185,7 +184,6 @@ _CLUSTER_EXAMPLES = """examples:
 @talosconfig_option
 @_import_options(with_machines=False)
 def import_cluster(options: ImportOptions, endpoint: IPv4Address) -> int:
-    """Query the nodes and create the stack."""
     if options.talosconfig is None:
         raise CliError("the cluster's talosconfig is required; pass --talosconfig FILE")
     credentials = running_configs.read_talosconfig(options.talosconfig)
@@ -217,7 +215,6 @@ _TALOSCTL_EXAMPLES = """examples:
 )
 @_import_options()
 def import_talosctl(options: ImportOptions, folder: Path, patch_folders: Sequence[Path]) -> int:
-    """Read the machine configs and create the stack."""
     return import_source(options, read_talosctl(folder, patch_folders, options.declared, options.plaintext))
 
 
@@ -233,7 +230,6 @@ _TALHELPER_EXAMPLES = """examples:
 @click.argument("file", type=PATH, help="the path of talconfig.yaml")
 @_import_options()
 def import_talhelper(options: ImportOptions, file: Path) -> int:
-    """Render the machine configs and create the stack."""
     return import_source(options, read_talhelper(file, options.declared, options.plaintext))
 
 
@@ -248,7 +244,6 @@ _TOPF_EXAMPLES = """examples:
 @click.argument("folder", type=PATH, metavar="DIR", help="the directory with topf.yaml")
 @_import_options()
 def import_topf(options: ImportOptions, folder: Path) -> int:
-    """Render the machine configs and create the stack."""
     return import_source(options, read_topf(folder, options.declared, options.plaintext))
 
 
@@ -272,7 +267,6 @@ _state_options = combine(
 @_state_options
 @_import_options()
 def import_tofu(options: ImportOptions, file: str, adopt: bool) -> int:
-    """Read the state and create the stack."""
     return import_source(options, read_tofu(file, options.stack, options.declared, adopt=adopt))
 
 
@@ -291,7 +285,6 @@ _PULUMI_EXAMPLES = """examples:
 @_state_options
 @_import_options()
 def import_pulumi(options: ImportOptions, file: str, adopt: bool) -> int:
-    """Read the exported state and create the stack."""
     return import_source(options, read_pulumi(file, options.stack, options.declared, options.plaintext, adopt=adopt))
 
 

@@ -41,7 +41,6 @@ _EPILOG = """examples:
 )
 @click.option("--force", is_flag=True, help="replace another cluster's entries of the same name")
 def run(options: Options, out: str | None, force: bool) -> int:
-    """Read the admin kubeconfig from the state, and merge it into the user's."""
     if out == "":
         raise CliError("--out is empty; name a file, or omit it for the default")
     stack = deployed_stack(options)

@@ -22,7 +22,6 @@ _SYNONYMS = {"up": "rehearse", "restore": "rehearse --snapshot FILE", "stop": "l
 
 
 def run_action(name: str, options: Options, **arguments: object) -> int:
-    """Run the function of the simulator that has this name."""
     code: int = import_module("talos_stacks.simulator.commands").run_in_project(name, options, arguments)
     return code
 

@@ -40,7 +40,6 @@ examples:
 )
 @output_option()
 def run(options: Options, role: str | None, kubeconfig: Path | None, kube_context: str | None) -> int:
-    """Read the Secret of one role, and merge it into the talosconfig."""
     issued = fetch_credentials(Kubectl(kubeconfig, kube_context), role)
     path, context = options.talosconfig or default_path(), f"sso@{issued.cluster}"
     merge_context(path, context, {"endpoints": issued.endpoints, "nodes": issued.nodes, **issued.identity})

@@ -18,6 +18,5 @@ _EPILOG = """examples:
 @command("manual", help=_ABOUT, epilog=_EPILOG, with_project=False)
 @click.argument("page", default="", metavar="[PAGE[#ANCHOR]]", help="the page or the section (default: the index)")
 def run(_: Options, page: str) -> int:
-    """Print the text."""
     print_verbatim(read_manual(page))
     return 0

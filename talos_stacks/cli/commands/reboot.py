@@ -42,7 +42,6 @@ _STOPPED = "no further node is rebooted"
 @stack_option(SINGLE_STACK)
 @yes_option
 def run(options: Options, nodes: Sequence[str], all_nodes: bool) -> int:
-    """Show the batches, confirm, and reboot the nodes."""
     if bool(nodes) == all_nodes:
         raise CliError("name the nodes to reboot, or use --all, but not both")
     # The gates of a rollout query every node, at its address in the stack file.

@@ -42,5 +42,4 @@ exit codes:
 )
 @click.option("--verbose", is_flag=True, help="show Pulumi's output instead of the compact view")
 def run(options: Options, **arguments: object) -> int:
-    """Deploy the stack in its lab."""
     return lab.run_action("rehearse", options, **arguments)

@@ -18,18 +18,8 @@ from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.terminal import print_json, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import once_per_object
-from talos_stacks.engine.configs.render_folders import (
-    BOOTSTRAP_FILE,
-    FINAL,
-    MANIFEST,
-    ORIGINS,
-    SECRETS,
-    SECRETS_FILE,
-    Rendering,
-    format_objects,
-    format_secrets,
-    write,
-)
+from talos_stacks.engine.configs import render_folders
+from talos_stacks.engine.configs.render_folders import Rendering
 from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import plural
@@ -109,7 +99,7 @@ def run(options: RenderOptions) -> int:
     for rendering in renderings if options.show_secrets else ():
         rendering.check()
         keep_out_of_git(rendering.folder)
-    write(renderings, secret=options.show_secrets)
+    render_folders.write(renderings, secret=options.show_secrets)
     if options.output == "json":
         print_json(summaries)
         return 0
@@ -177,16 +167,16 @@ def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, 
         "secrets": "shown" if options.show_secrets else "redacted",
         "origins": options.origins,
     }
-    files = {MANIFEST: _json(manifest)}
+    files = {render_folders.MANIFEST: _json(manifest)}
     if objects := prepared.kubernetes_secrets():
-        files[SECRETS_FILE] = hide(format_secrets(objects))
+        files[render_folders.SECRETS_FILE] = hide(render_folders.format_secrets(objects))
     if created := prepared.bootstrap_objects():
-        files[BOOTSTRAP_FILE] = hide(format_objects(created))
+        files[render_folders.BOOTSTRAP_FILE] = hide(render_folders.format_objects(created))
     for node in prepared.nodes(options.node):
         for name, patch in patch_files(prepared.patches(node)):
             files[f"{node.name}/patches/{name}"] = hide(patch.text)
         final = prepared.final(node)
-        files[f"{node.name}/{FINAL}"] = hide(final)
+        files[f"{node.name}/{render_folders.FINAL}"] = hide(final)
         origins = prepared.origins(node) if options.origins else None
         secret_paths: Iterable[DocumentPath] = ()
         if options.show_secrets:
@@ -198,9 +188,9 @@ def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, 
             secret_paths = {*secret_paths, *prepared.sampled_paths(node)}
         secrets = sorted(hide(format_config_path(*path)) for path in secret_paths)
         if options.show_secrets:
-            files[f"{node.name}/{SECRETS}"] = _json(secrets)
+            files[f"{node.name}/{render_folders.SECRETS}"] = _json(secrets)
         if origins:
-            files[f"{node.name}/{ORIGINS}"] = _json({**origins_table(origins), "secret": secrets})
+            files[f"{node.name}/{render_folders.ORIGINS}"] = _json({**origins_table(origins), "secret": secrets})
     return files
 
 

@@ -62,7 +62,6 @@ _KEPT_DISK = (
 )
 @yes_option
 def run(options: Options, node_name: str, system_labels_to_wipe: Sequence[str]) -> int:
-    """Confirm, then remove and reset the node."""
     if options.talosconfig:  # Without the state, the cloud's secret is not available.
         return _reset(options, node_name, system_labels_to_wipe, set())
     with reaching_reset_nodes(selected_stack(options)) as resetting:

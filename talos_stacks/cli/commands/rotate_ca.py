@@ -45,7 +45,6 @@ _EPILOG = """examples:
 @stack_option(SINGLE_STACK)
 @yes_option
 def run(options: Options, ca: str) -> int:
-    """Rotate the selected CA."""
     return rotate(options, ca)
 
 

@@ -22,5 +22,4 @@ _EPILOG = """examples:
 @stack_option(SINGLE_STACK)
 @yes_option
 def run(options: Options) -> int:
-    """Rotate the token."""
     return rotate(options, TOKEN)

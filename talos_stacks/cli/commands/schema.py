@@ -19,7 +19,6 @@ _EPILOG = """examples:
 @command("schema", help=_ABOUT, epilog=_EPILOG)
 @click.option("--write", is_flag=True, help=f"write the schema to {SCHEMA_FILE} instead")
 def run(options: Options, write: bool) -> int:
-    """Print the schema, or write it."""
     if write:
         path = resolve_project(options) / SCHEMA_FILE
         path.parent.mkdir(exist_ok=True)

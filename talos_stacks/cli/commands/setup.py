@@ -22,7 +22,6 @@ _EPILOG = """examples:
 
 @command("setup", help=_ABOUT, epilog=_EPILOG)
 def run(options: Options) -> int:
-    """Build the environment, and switch to it."""
     folder = resolve_project(options)
     lock = read_lock(folder)
     if lock is None or not lock.version:

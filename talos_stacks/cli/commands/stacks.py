@@ -27,7 +27,6 @@ exit codes:
 @click.option("--with-backup", is_flag=True, help="list only the clusters that have `backup`")
 @output_option()
 def run(options: Options, with_backup: bool) -> int:
-    """Print the stacks."""
     order = StackOrder.read(resolve_project(options))
     order.warn_of_ignored_files()
     entries = [_entry(order, name) for name in order.names]

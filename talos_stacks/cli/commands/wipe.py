@@ -42,7 +42,6 @@ _EPILOG = """examples:
 @talosconfig_option
 @yes_option
 def run(options: Options, node_name: str, disks: Sequence[str]) -> int:
-    """Confirm, wipe the disks, and wait until the node is healthy again."""
     context = load_context(options, Requirements(targets=[node_name], cluster_name=True))
     node = find_node(context.topology, node_name)
     lock = CommandLock(context)

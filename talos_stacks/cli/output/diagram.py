@@ -34,10 +34,6 @@ class ZoneBox:
     losses: tuple[tuple[str, Loss], ...]
     """The effect of losing the zone on each quorum (etcd, storage), with the name of that quorum's voters."""
 
-    def nodes_with_role(self, role: str) -> tuple[Node, ...]:
-        """Return the zone's nodes with one role."""
-        return tuple(node for node in self.nodes if node.role == role)
-
 
 @dataclass(frozen=True)
 class Diagram:
@@ -49,13 +45,9 @@ class Diagram:
 
     @property
     def title(self) -> str:
-        """The cluster's name, versions and platform."""
         versions = self.topology.versions
-        return f"{self.topology.name}: Talos {versions.talos}, Kubernetes {versions.kubernetes}, {self._platform}"
-
-    @property
-    def _platform(self) -> str:
-        return self.topology.platform.kind
+        platform = self.topology.platform.kind
+        return f"{self.topology.name}: Talos {versions.talos}, Kubernetes {versions.kubernetes}, {platform}"
 
     def mermaid(self) -> str:
         """Return a Mermaid flowchart, which Git hosts render."""
@@ -75,7 +67,6 @@ class Diagram:
         return "\n".join([*lines, *(f"    {style}" for style in _STYLES)]) + "\n"
 
     def text(self) -> str:
-        """Return the diagram as a plain-text table."""
         api = f"API {self.api.url}, {_describe_endpoint(self.api)}"
         head = ("zone", "node", "role", "address", "image")
         rows = [
@@ -87,11 +78,10 @@ class Diagram:
         return "\n".join([self.title, api, "", *_table([head, *rows]), *([""] if losses else []), *losses]) + "\n"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the diagram as JSON data."""
         versions = self.topology.versions
         return {
             "name": self.topology.name,
-            "platform": self._platform,
+            "platform": self.topology.platform.kind,
             "versions": {"talos": str(versions.talos), "kubernetes": str(versions.kubernetes)},
             "endpoint": asdict(self.api),
             "zones": [_zone_json(zone) for zone in self.zones],
@@ -99,7 +89,6 @@ class Diagram:
 
 
 def build_diagram(topology: Topology) -> Diagram:
-    """Return the diagram of a topology."""
     quorums = (("control planes", topology.losses), ("storage zones", topology.storage_losses))
     zones = [
         ZoneBox(
@@ -154,7 +143,8 @@ def _endpoint_lines(api: ApiEndpoint, control_planes: Sequence[str]) -> Iterator
 def _boxes(zone: ZoneBox, number: int, roles: Iterable[Role]) -> list[str]:
     boxes = []
     for role in roles:
-        nodes, style = zone.nodes_with_role(role.name), role.machine_type
+        nodes = [node for node in zone.nodes if node.role == role.name]
+        style = role.machine_type
         if len(nodes) > MAX_BOXES:
             label = _label(f"{len(nodes)} {role.many}", f"{nodes[0].name} to {nodes[-1].name}")
             boxes.append(f"{role.name}{number}[{label}]:::{style}")

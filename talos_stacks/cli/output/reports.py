@@ -19,7 +19,6 @@ ErasureLists = Mapping[str, Descriptions]
 
 
 def finding_json(finding: Finding) -> dict[str, Any]:
-    """Return a finding as JSON data."""
     return {
         "check": finding.check or None,
         **location_json(finding.location),
@@ -30,7 +29,6 @@ def finding_json(finding: Finding) -> dict[str, Any]:
 
 
 def location_json(location: Location) -> dict[str, Any]:
-    """Return a finding's location as JSON data."""
     return {"file": location.file or None, "line": location.line, "path": format_path(location.path) or None}
 
 

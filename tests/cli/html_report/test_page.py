@@ -11,8 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.cli.output.html_report import Page, grouped, html
-from talos_stacks.cli.output.html_report.page import Axis
+from talos_stacks.cli.output.html_report import Axis, Page, grouped, html
 from talos_stacks.simulator.journal import Entry
 from talos_stacks.simulator.rehearsal.html_summary import build_lanes
 from talos_stacks.simulator.rehearsal.narrative import Kind, Outcome

@@ -114,7 +114,6 @@ class DiscoverOptions(Options):
 @talosconfig_option
 @output_option()
 def run(options: DiscoverOptions) -> int:
-    """Read and show the machines, and write them with --write."""
     targets = parse_targets(options.targets)
     named = [address for address, is_named in targets.items() if is_named]
     stack = _stack(options)

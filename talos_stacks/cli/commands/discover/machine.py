@@ -130,7 +130,6 @@ def plain(text: str) -> str:
 
 
 def describe_disk(machine: DiscoveredMachine, disk: Disk) -> str:
-    """Return a line by which a person can tell a disk from the others."""
     parts = (disk.dev_path, format_size(disk.size), disk.transport, disk.model, disk.serial, _use(machine, disk))
     return plain(", ".join(filter(None, parts)))
 

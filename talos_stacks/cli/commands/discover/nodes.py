@@ -104,7 +104,6 @@ class _Editor:
     def add_nodes(
         self, machines: Sequence[DiscoveredMachine], roles: Mapping[str, str], signatures: Mapping[str, str]
     ) -> None:
-        """Append an entry for each new machine."""
         architectures = {machine.system.architecture for machine in machines}
         if not self._entries and architectures == {"arm64"}:
             self._cluster.setdefault("architecture", "arm64")
@@ -249,7 +248,6 @@ def _contains(networks: object, address: str) -> bool:
 
 
 def names_by_address(cluster: Any) -> dict[str, str]:
-    """Return the name of the node at each address of a raw cluster."""
     return {address: node["name"] for address, node in nodes_by_address(cluster).items()}
 
 

@@ -53,7 +53,6 @@ def read_identity(file: Path) -> str:
 @click.argument("file", type=PATH, help="the output file, which must not exist")
 @identity_option
 def run(options: Options, snapshot: str, file: Path, identity: Path | None) -> int:
-    """Verify the snapshot, then write it."""
     stack = with_program_topology(selected_stack(options), export_if_possible)
     topology = load_topology(stack)
     storage = storage_for(topology, Path())

@@ -33,7 +33,6 @@ _EPILOG = """examples:
 @talosconfig_option
 @click.option("--disarm", is_flag=True, help="clear the NOSPACE alarm after all members are done")
 def run(options: Options, disarm: bool) -> int:
-    """Defragment all members."""
     context = load_context(options)
     # While etcd is full, no update makes progress, and the lock of a failed one must not delay the repair.
     is_full = _is_full(run_async(lambda: _inspect(context)))
@@ -78,7 +77,6 @@ def _is_full(overview: EtcdReport) -> bool:
 
 
 def _leader_last(control_planes: list[NodeView], overview: EtcdReport) -> list[NodeView]:
-    """Return the control planes that have an etcd member, the leader last."""
     member_ids = {membership.view.name: membership.info.id for membership in overview.etcd.members if membership.view}
     nodes = [node for node in control_planes if node.name in member_ids]
     return sorted(nodes, key=lambda node: member_ids[node.name] == overview.leader)

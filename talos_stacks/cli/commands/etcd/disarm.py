@@ -24,7 +24,6 @@ _EPILOG = """examples:
 @talosconfig_option
 @yes_option
 def run(options: Options) -> int:
-    """Clear the alarms, after a confirmation if the data is damaged."""
     context = load_context(options)
     overview = run_async(lambda: report_with_alarms(context))
     if damage := [overview.describe(alarm) for alarm in overview.damage]:

@@ -36,7 +36,6 @@ _EPILOG = """examples:
 @talosconfig_option
 @yes_option
 def run(options: Options, node_name: str) -> int:
-    """Confirm, then rejoin the node."""
     context = load_context(options, Requirements(targets=[node_name], cluster_name=True))
     node = find_node(context.topology, node_name)
     if not node.is_controlplane:

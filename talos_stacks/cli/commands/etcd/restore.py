@@ -90,7 +90,6 @@ class RestoreOptions(Options):
 @click.option("--skip-hash-check", is_flag=True, help="accept a database file copied from a node, which has no hash")
 @yes_option
 def run(options: RestoreOptions) -> int:
-    """Verify the snapshot and the quorum loss, then restore."""
     context = load_context(options, Requirements(control_planes=Aspect.ALL, cluster_name=True, besides=options.lost))
     control_planes = _remaining_control_planes(context, options.lost)
     own = own_keys(context)

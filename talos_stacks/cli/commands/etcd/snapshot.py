@@ -48,7 +48,6 @@ _EPILOG = """examples:
 )
 @output_option()
 def run(options: Options, out: Path | None, force: bool, copy_from: str | None) -> int:
-    """Take the snapshot and print where it was saved."""
     if out and out.exists() and not force:
         raise CliError(f"{out} already exists; choose another file, or overwrite it with --force")
     targets = [copy_from] if copy_from else []

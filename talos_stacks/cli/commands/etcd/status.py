@@ -32,7 +32,6 @@ exit codes:
 @talosconfig_option
 @output_option()
 def run(options: Options) -> int:
-    """Query each control plane once."""
     context = load_context(options, READ_ONLY)
     overview = run_async(lambda: _inspect(context))
     problems = list(_find_problems(overview))

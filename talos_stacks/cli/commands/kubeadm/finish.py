@@ -57,7 +57,6 @@ exit codes:
 @click.option("--yes", is_flag=True, help="replace the token, delete unused objects and encrypt Secrets")
 @output_option()
 def run(options: Options, folders: Sequence[Path]) -> int:
-    """Inspect the cluster. With --yes, clean up and inspect it again."""
     context, progress = _inspect(options)
     if options.yes:
         if progress.blockers:

@@ -113,7 +113,6 @@ _JSON_SEVERITIES = {Severity.ERROR: "stop", Severity.UNKNOWN: "unknown", Severit
 @click.option("--list", "lists_checks", is_flag=True, help="list the checks and their ids, for use with --waive")
 @output_option()
 def run(options: KubeadmOptions, token_file: str | None, write: Path | None, lists_checks: bool) -> int:
-    """Run the checks, write the fixes if requested, and print the report."""
     if lists_checks:
         print_checks({name: check.description for name, check in CHECKS.items()}, options.output)
         return 0
@@ -145,7 +144,6 @@ def _read_token_option(file: str | None, sources: Sequence[str]) -> tuple[str, s
 
 
 def format_report(report: Report) -> Iterator[str]:
-    """Yield the report as text."""
     for severity, (title, color) in _TITLES.items():
         yield from counted(title, color, report.with_severity(severity))
     yield from counted("waived", "yellow", report.waived)

@@ -66,7 +66,6 @@ exit codes:
 @shared_options(waiver="NAME", waiver_help="leave out this unsupported setting")
 @output_option()
 def run(options: KubeadmOptions, platform: str | None, out: Path | None) -> int:
-    """Convert the configuration, write the files, and print the report."""
     name = options.stack
     objects = read_objects(
         options.sources, options.kubeconfig, lambda kubeconfig: from_cluster(kubeconfig, {**addons.LISTS, **LISTS})
@@ -92,7 +91,6 @@ def run(options: KubeadmOptions, platform: str | None, out: Path | None) -> int:
 
 
 def format_report(conversion: Conversion) -> Iterator[str]:
-    """Yield the report as text."""
     yield from counted("carried over", "green", conversion.carried)
     yield from counted("changed", "yellow", conversion.changed)
     yield from counted("waived", "yellow", conversion.waived)

@@ -40,7 +40,6 @@ class Question:
 
 
 def split_words(text: str) -> list[str]:
-    """Split an answer at commas and spaces."""
     return text.replace(",", " ").split()
 
 
@@ -270,7 +269,6 @@ def questions(answers: Answers) -> tuple[Question, ...]:
 
 
 def all_keys() -> set[str]:
-    """Return the keys of all questions, on any platform."""
     keys = {_PLATFORM.key}
     for group in (_COMMON, *_BY_PLATFORM.values(), *_OPENSTACK_ACCESS.values()):
         keys.update(question.key for question in group)
@@ -337,7 +335,6 @@ def _offer_discovery(question: Question) -> Question:
 
 
 def read_answer(question: Question, default: str) -> str:
-    """Prompt until the answer is valid."""
     text = question.text
     while True:
         print_question(f"{text[0].upper()}{text[1:]}{f' [{default}]' if default else ''}:")

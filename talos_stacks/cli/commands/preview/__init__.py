@@ -57,7 +57,6 @@ exit codes:
 @click.option("--plans", type=PATH, metavar="DIR", help="save the plan in DIR/plan-STACK.json, for `up --plans`")
 @output_option("markdown")
 def run(options: Options, refresh: bool, plans: Path | None) -> int:
-    """Combine Pulumi's preview with the program's report, and print the result."""
     try:
         return _preview(options, refresh=refresh, plans=plans)
     except CliError as error:

@@ -34,7 +34,6 @@ Sections = Sequence[tuple[str, Sequence[str]]]
 
 
 def preview_all(options: Options, *, refresh: bool, plans: Path | None) -> int:
-    """Print the merged preview, and return the exit code."""
     reject_with_all(options)
     order = StackOrder.read(resolve_project(options))
     order.warn_of_ignored_files()

@@ -66,7 +66,6 @@ def to_json(summary: Preview) -> dict[str, Any]:
 
 
 def plan_json(plan: RolloutPlan) -> list[dict[str, Any]]:
-    """Return each node's steps."""
     return [{"node": name, "steps": [*_steps_json(steps)]} for name, steps in plan.steps.items()]
 
 
@@ -176,7 +175,6 @@ class SharedChange:
 
 
 def merge_changes(previews: Iterable[Json]) -> list[SharedChange]:
-    """Return the distinct changes of the previews, by kind."""
     merged: dict[tuple[str, str], SharedChange] = {}
     for preview in previews:
         changes = list(_changes(preview))

@@ -58,7 +58,6 @@ def _name(stack: str) -> str:
 
 
 def _marker(stack: str) -> str:
-    """Return the HTML comment that identifies a stack's comment."""
     return f"<!-- talos-stacks preview {stack} -->"
 
 
@@ -110,7 +109,6 @@ def _table(changes: Sequence[ValueChange]) -> Iterator[str]:
 
 
 def _code(text: str) -> str:
-    """Format text as inline code on one line."""
     line = " ".join(part.strip() for part in mask(text).strip().splitlines())
     fence, padding = _fence(line, 1), " " if "`" in line else ""
     return f"{fence}{padding}{line}{padding}{fence}" if line else ""

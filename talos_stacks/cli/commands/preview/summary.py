@@ -225,7 +225,6 @@ class Preview:
 
     @property
     def erasure_descriptions(self) -> list[str] | None:
-        """The descriptions of ``listed_erasures``."""
         erasures = self.listed_erasures
         return None if erasures is None else descriptions_of(erasures, self.unreachable_removals)
 
@@ -255,7 +254,6 @@ class Preview:
 
     @property
     def old_addresses(self) -> dict[str, str]:
-        """The address that each moving node leaves."""
         return {name: old for name, (old, _) in self.moving.items()}
 
     @property

@@ -171,7 +171,6 @@ def _plaintext_secrets(plan: Plan) -> set[str]:
 @click.option("--dry-run", is_flag=True, help="print the changes and write nothing")
 @yes_option
 def run(options: Options, to: str | None, accept: Sequence[str], dry_run: bool) -> int:
-    """Plan, prove, report, confirm and write the raise."""
     stack = selected_stack(options)
     plan = plan_raise(stack, target_contract(stack, to), accept)
     if not plan.is_raise and not plan.edits:

@@ -1,14 +1,20 @@
 """`talos-stacks recover`: make a stack usable again after an interrupted update or the loss of its state."""
 
+from contextlib import ExitStack
+from dataclasses import replace
+
 import click
 
-from talos_stacks.cli.commands.recover.cordons import uncordon
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options, selected_stack_ref
+from talos_stacks.cli.options import Options, deployed_stack, load_context, selected_stack_ref
+from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import recovery
 from talos_stacks.engine.backend import pulumi_stack
 from talos_stacks.engine.passphrase import ask_for_passphrase
+from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 
 _ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
 not store in the state, and removes the update's lock. It stops if the update may still be running, and fails if
@@ -72,9 +78,39 @@ def run(
             return vms.forget_vm(stack, target, forget_vm)
         return vms.accept_vm(stack, target, accept_vm or "")
     if options.talosconfig is None:
-        return recovery.run(target, force, restore, lambda: uncordon(options, target), may_leave_orphans=leave_orphans)
+        return recovery.run(target, force, restore, lambda: _uncordon(options, target), may_leave_orphans=leave_orphans)
     if restore:
         raise CliError("--restore uses a backup, and --talosconfig rebuilds the state without one; pass only one")
     from talos_stacks.cli.commands.recover.rebuild import rebuild  # slow to import
 
     return rebuild(target, options, options.talosconfig, force=force)
+
+
+def _uncordon(options: Options, target: PulumiStack) -> list[str]:
+    """Remove our leftover cordons from the healthy nodes, including kubeadm's, and return a line for each."""
+    deployed = DeployedState.of(StateIndex.of_deployment(target.deployment()))
+    if not (deployed.is_bootstrapped or deployed.has_imported_secrets):
+        return []
+    from talos_stacks.engine.cluster.context import load_topology, run_async  # slow to import
+    from talos_stacks.engine.cluster.outages import CommandLock
+    from talos_stacks.engine.cluster.unfinished import revert_removals
+    from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
+    from talos_stacks.topology.stackfile import StackFileError
+
+    lines: list[str] = []
+    try:
+        with ExitStack() as cleanup:  # The gateway's ports close before the stack is called ready.
+            options = replace(options, cleanup=cleanup)
+            if not deployed.is_bootstrapped and load_topology(deployed_stack(options)).migration is None:
+                return []  # Only a migration drains nodes in a stack's first update.
+            context = load_context(options)
+            addresses = {str(node.address) for node in (*context.topology.nodes, *context.topology.retiring)}
+            addresses.update(context.state.locations.values() if context.state else ())
+            arguments = addresses, context.members, context.credentials, lines.append, Occasion.RECOVERY
+            with CommandLock(context, "no node was uncordoned", target.executable).held():
+                revert_removals(context, lines.append)
+                if not run_async(lambda: remove_leftover_cordons(*arguments)):
+                    raise CliError("no API server is ready")
+    except (CliError, StackFileError) as error:
+        warn(f"nodes may stay cordoned until the next `talos-stacks up`: {error}")
+    return lines

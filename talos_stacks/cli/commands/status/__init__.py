@@ -87,7 +87,6 @@ exit codes:
 )
 @output_option("html")
 def run(options: Options, watch: bool, interval: float) -> int:
-    """Show the status once, or repeatedly with --watch."""
     pause = interval if watch else None
     if options.all:
         return _run_all(options, pause)

@@ -43,7 +43,6 @@ _PAGE_COLUMNS = {
 
 
 def render_status_page(status: Status, topology: Topology) -> str:
-    """Return the HTML page for a status."""
     return html(
         Page(
             about=f"Status reported by the nodes on {datetime.now(UTC):%Y-%m-%d at %H:%M} UTC",

@@ -130,7 +130,6 @@ def _check_passed_on(ctx: click.Context, _: click.Parameter, words: tuple[str, .
     "pulumi_options", nargs=-1, metavar="[PULUMI_OPTION]...", callback=_check_passed_on, help="an option of `pulumi up`"
 )
 def run(options: UpOptions) -> int:
-    """Prepare the stack, show and confirm the change, and apply it."""
     if options.all and options.migrate:
         raise CliError("--migrate names a node of one stack; use --stack NAME instead of --all")
     if options.plans and options.refresh:

@@ -51,7 +51,6 @@ def start_deadline(option: str | None) -> Deadline | None:
 
 
 def deadline_environment(deadline: Deadline | None) -> dict[str, str]:
-    """Return the variable that passes a deadline to the program."""
     return {DEADLINE: str(deadline.at)} if deadline else {}
 
 

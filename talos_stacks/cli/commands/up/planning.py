@@ -59,7 +59,6 @@ class Fingerprint:
 
     @classmethod
     def of(cls, stack: StackFile, state: StateIndex) -> Self:
-        """Take the fingerprint now."""
         return cls(
             digest_each_file(stack.folder, stack.name), _modification_times(stack.folder), tuple(state), time.time()
         )
@@ -94,7 +93,6 @@ class Fingerprint:
 
 
 def changed_error(stack: StackFile, *details: str) -> CliError:
-    """Return the error for an update that is no longer the previewed one."""
     problem = f"{stack.name} has changed since this preview, so nothing was applied; run this command again"
     return CliError("\n".join([problem, *details]))
 
@@ -311,7 +309,6 @@ def _without_preview(plan: PlannedUpdate) -> PlannedUpdate:
 
 
 def _explain_refresh(state: StateIndex) -> None:
-    """Say why the state is refreshed."""
     if state.needs_refresh:
         print_result("==> an earlier update failed on the platform, so this one refreshes the state")
     elif has_unfinished_update(state):

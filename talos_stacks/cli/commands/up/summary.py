@@ -63,12 +63,10 @@ def outcome_lines(subject: str, result: UpdateResult, seconds: float) -> Iterato
 
 
 def titled_line(title: str, text: str) -> str:
-    """Return a row of a summary."""
     return wrap(printable(f"  {title:{_TITLE_WIDTH}}{text}"), hanging=_TITLE_WIDTH + 2)
 
 
 def log_line(log: Path) -> str:
-    """Return the row of a summary that names the log."""
     return keep_whole(f"  {'log':{_TITLE_WIDTH}}{log}")
 
 
@@ -80,7 +78,6 @@ def without_changes(stack: str, result: UpdateResult) -> str:
 
 
 def up_to_date(stack: str) -> str:
-    """Return the conclusion for a stack with nothing to do."""
     return f"{stack} is up to date."
 
 

@@ -38,7 +38,6 @@ class LiveDisplay:
         self._console.show_cursor()
 
     def print(self, line: str) -> None:
-        """Print a line above the table."""
         self._console.print(Text.from_ansi(address_hints(mask(line))), soft_wrap=True)
 
     def observe(self, text: str, elapsed: float) -> None:

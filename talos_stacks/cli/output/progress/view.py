@@ -33,7 +33,6 @@ class PlainDisplay:
         self._last_line = 0.0
 
     def print(self, line: str) -> None:
-        """Print a line."""
         self._stream.write(f"{address_hints(line)}\n")
         self._stream.flush()
 
@@ -88,12 +87,10 @@ class View:
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """The distinct warnings."""
         return self._output.warnings
 
     @property
     def rows(self) -> tuple[Row, ...]:
-        """The progress of each node."""
         return self._progress.in_order
 
     def display_line(self, line: str) -> None:
