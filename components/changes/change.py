@@ -47,7 +47,6 @@ class StackChange:
     rebuild_obstacles: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """Why such a node cannot be rebuilt on another host, and what helps instead."""
     observed: Observations = field(default_factory=Observations, kw_only=True)
-    """What the nodes and the secrets have shown."""
 
     @property
     def topology(self) -> Topology:

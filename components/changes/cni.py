@@ -162,7 +162,6 @@ def _finding(switch: _Switch) -> Finding:
 
 
 def _switches(change: StackChange) -> Iterator[_Switch]:
-    """Yield the change of each control plane."""
     for old, final in _changed_control_planes(change):
         switch = _compare(change, old, final)
         if switch and not _restores_last_sync(change, old, final):

@@ -12,7 +12,6 @@ from talos_stacks.machineconfig.disk_settings import (
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
 from talos_stacks.machineconfig.paths import ConfigPath
 from talos_stacks.machineconfig.pod_impact import ConfigPair, find_lost_storage
-from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.disks import SlottedDisk
 
@@ -30,7 +29,8 @@ def check_disk_keys(change: StackChange) -> Iterator[Finding]:
     if change.topology.rollout.apply_mode == "staged":  # The user wipes the volume before the reboot.
         return
     for old, node in change.existing_nodes:
-        if paths := _lockout_paths(change, old, node):
+        changed = changed_bootstrap_fields(old.text, change.render_text(node))
+        if paths := [str(field.location) for field in changed if field.locks_out]:
             yield Finding.at(
                 (*change.topology.place_of(node), "diskEncryption"),
                 NOTHING,
@@ -40,11 +40,6 @@ def check_disk_keys(change: StackChange) -> Iterator[Finding]:
                 " change the settings of one node at a time, retire that node and add it again, which loses their data"
                 f" ({_MANUAL}){removal_suffix(change.topology, node.name)}",
             )
-
-
-def _lockout_paths(change: StackChange, old: AppliedConfig, node: Node) -> list[str]:
-    changed = changed_bootstrap_fields(old.text, change.render_text(node))
-    return [str(field.location) for field in changed if field.locks_out]
 
 
 def check_ephemeral_disk(change: StackChange, rejoining: Collection[str]) -> Iterator[Finding]:

@@ -37,11 +37,9 @@ def _describe_removal_steps(topology: Topology, *, voters: int | None) -> str:
     timeout = topology.rollout.drain.timeout
     without_drain = "its pods are not evicted" if voters is None else "Talos evicts its pods (up to 300 s)"
     drain = f"it is drained (up to {timeout} s)" if timeout else without_drain
-    etcd = (
-        ""
-        if voters is None
-        else f" it leaves etcd (control planes left in the stack: {voters}, quorum: {majority(voters)}),"
-    )
+    etcd = ""
+    if voters is not None:
+        etcd = f" it leaves etcd (control planes left in the stack: {voters}, quorum: {majority(voters)}),"
     return f"{drain},{etcd} the machine is reset, its Node is deleted"
 
 
@@ -71,15 +69,15 @@ def replacement_hooks(topology: Topology, existing: Collection[str]) -> pulumi.R
             pulumi.log.info(describe_replacement(topology, args.name))
 
     options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)
-    return pulumi.ResourceHookBinding(
-        before_create=[pulumi.ResourceHook("report machine replacement", report, options)]
-    )
+    hook = pulumi.ResourceHook("report machine replacement", report, options)
+    return pulumi.ResourceHookBinding(before_create=[hook])
 
 
 def check_missing_nodes(change: StackChange) -> Iterator[Finding]:
     """Reject a node whose entry was deleted. That may be a mistake, and the machine would be wiped."""
-    accounted_for = [*_retiring(change), *(old for old, _ in _renamed(change))]
-    missing = [node for node in _absent(change) if node not in accounted_for]
+    retiring = {node.name for node in change.topology.retiring}
+    renamed = [old for old, _ in _renamed(change)]
+    missing = [node for node in _absent(change) if node.name not in retiring and node not in renamed]
     control_planes = [node for node in missing if node.is_controlplane]
     total = sum(node.is_controlplane for node in change.state.nodes.values())
     if len(control_planes) == 1:
@@ -205,11 +203,6 @@ def _absent(change: StackChange) -> list[AppliedConfig]:
     return [node for name, node in sorted(change.state.nodes.items()) if name not in names]
 
 
-def _retiring(change: StackChange) -> list[AppliedConfig]:
-    names = {node.name for node in change.topology.retiring}
-    return [node for node in _absent(change) if node.name in names]
-
-
 def _renamed(change: StackChange) -> list[tuple[AppliedConfig, Node]]:
     """Return each absent worker with the node that has its address. After an unfinished rename, the state has both."""
     workers = {old.address: old for old in _absent(change) if not old.is_controlplane}
@@ -279,7 +272,6 @@ def check_held_lockout(change: StackChange) -> Iterator[Finding]:
 
 
 def check_held_replacements(change: StackChange, replaced: Collection[str]) -> Iterator[Finding]:
-    """Reject the replacement of a held node."""
     for node in change.topology.held:
         if node.name in replaced:
             hint = "remove `hold` to replace it, or undo the change that replaces its machine"

@@ -27,9 +27,8 @@ def check_disk_sizes(module: PlatformModule, topology: Topology, state: Sequence
                     disk.location,
                     disk.desired_size,
                     f"is less than the current size on {node.name} ({disk.current_size:.0f}), and a disk can only grow",
-                    f"set it back to {disk.current_size:.0f}, or run `talos-stacks pulumi refresh` if the"
-                    " disk never reached that size; for a"
-                    " smaller disk, retire the node, which erases its disks, and add it again"
+                    f"set it back to {disk.current_size:.0f}, or run `talos-stacks pulumi refresh` if the disk never"
+                    " reached that size; for a smaller disk, retire the node, which erases its disks, and add it again"
                     " (docs/how-to/nodes.md#retire-a-node)",
                 )
 

@@ -110,9 +110,8 @@ class MigrationGates(RolloutPart):
 
         One with a new address is instead compared with the node it replaces, right before that node is removed.
         """
-        from talos_stacks.lifecycle.kubeadm_removal.successors import (
-            wait_until_interoperable,  # not needed in a preview
-        )
+        # not needed in a preview
+        from talos_stacks.lifecycle.kubeadm_removal.successors import wait_until_interoperable
 
         async def find_reference() -> NodeRef | Unmet:
             views = await etcd.views(client_pool, self._control_planes)

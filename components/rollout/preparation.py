@@ -215,10 +215,8 @@ class Preparation(RolloutPart):
 
     async def _repair_nodes(self) -> None:
         """In a partial update, only a node's own hook shows that Pulumi has selected it for an upgrade."""
-        nodes = (
-            () if is_partial_update(pulumi.get_stack()) else (*self._topology.controlplanes, *self._topology.workers)
-        )
-        await self._repair.run(nodes, await self.interrupted())
+        nodes = (*self._topology.controlplanes, *self._topology.workers)
+        await self._repair.run(() if is_partial_update(pulumi.get_stack()) else nodes, await self.interrupted())
 
 
 class NodeHooks(RolloutPart):

@@ -66,10 +66,9 @@ async def pull_installers(
             return failure and f"{label(node)}: {failure}"
         return ""
 
+    nodes = [node for node in topology.nodes if topology.installs(node) and not node.hold]
     async with wait_options.client_pool(credentials) as client_pool:
-        results = await asyncio.gather(
-            *(pull(node) for node in topology.nodes if topology.installs(node) and not node.hold)
-        )
+        results = await asyncio.gather(*map(pull, nodes))
     if errors := [error for error in results if error]:
         hint = "check that the version and the extensions exist, and that the registry is reachable"
         raise InstallerPullError("\n".join([*errors, hint, LATER_CHANGES_HINT]))

@@ -117,9 +117,8 @@ class Planning:
         given, topology = self._given, self.topology
         if self._held and deployed.memberships:
             draft = given.draft(last)
-            topology = load_settings(
-                replace(draft, values=with_departed(draft.values, stored_topology(state), deployed))
-            )
+            values = with_departed(draft.values, stored_topology(state), deployed)
+            topology = load_settings(replace(draft, values=values))
             loader.addresses.use(topology)  # The gates reach the nodes as the last update did.
         check_machines(given, self._held, topology, state)
         if self._held is None:
