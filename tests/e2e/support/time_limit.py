@@ -8,14 +8,14 @@ from tests.e2e.support.rehearsal import Rehearsal
 
 _CLOCK = """
 import pathlib, time, types
-from talos_stacks.lifecycle.rollout import deadline
+from talos_stacks.lifecycle.rollout import order
 
 def now():
     offset, _, event = pathlib.Path({trigger!r}).read_text().partition(" ")
     has_happened = event and event.encode() in pathlib.Path({journal!r}).read_bytes()[int(offset):]
     return time.time() + (86400 if has_happened else 0)
 
-deadline.time = types.SimpleNamespace(time=now)
+order.time = types.SimpleNamespace(time=now)
 """
 
 

@@ -221,7 +221,7 @@ def test_import_without_a_passphrase_writes_nothing(project, monkeypatch, capsys
     monkeypatch.setattr(backend, "run_in_project", lambda *_: CompletedProcess((), 0, "me"))
     monkeypatch.setattr(backend, "pulumi_executable", Path)
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: "file:///state")
-    monkeypatch.setattr(backend.stack_errors, "explain_other_organization", lambda _: "")
+    monkeypatch.setattr(backend, "explain_other_organization", lambda _: "")
     for name in (PASSPHRASE, f"{PASSPHRASE}_FILE"):
         monkeypatch.delenv(name, raising=False)
     if passphrase is not None:
