@@ -214,6 +214,7 @@ def _describe_missing_name(names: list[str]) -> str:
 
 
 def check_subnets(change: StackChange) -> Iterator[Finding]:
+    """Reject a change of the pod or service subnets."""
     network = change.topology.network
     subnets = {"podSubnets": network.pod_subnets, "serviceSubnets": network.service_subnets}
     for old, node in change.control_planes[:1]:

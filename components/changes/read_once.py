@@ -25,6 +25,7 @@ _DEFAULT_DOMAIN = "cluster.local"
 
 
 def check_architecture(change: StackChange) -> Iterator[Finding]:
+    """Warn that a different architecture changes no node."""
     old, new = change.state.architecture, change.topology.architecture
     if old not in ("", new):
         message = f"is not the architecture that the nodes were installed for ({old}), and has no effect on them"
@@ -48,6 +49,7 @@ def check_imported_secrets(change: StackChange) -> Iterator[Finding]:
 
 
 def check_bootstrap_node(change: StackChange) -> Iterator[Finding]:
+    """Warn that a different bootstrap node bootstraps nothing."""
     address, name = change.state.bootstrap_address, change.topology.bootstrap_node
     if name is None or not address:
         return
@@ -58,6 +60,7 @@ def check_bootstrap_node(change: StackChange) -> Iterator[Finding]:
 
 
 def check_recover_from(change: StackChange) -> Iterator[Finding]:
+    """Warn that a snapshot is not restored into a running cluster."""
     bootstrap = change.topology.bootstrap_given
     if bootstrap and bootstrap.recover_from != change.state.recover_from:
         message = "applies only to a new cluster, and this one is already bootstrapped: nothing is restored"

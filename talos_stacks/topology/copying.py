@@ -88,5 +88,7 @@ def set_value(cluster: dict[str, Any], path: Path, value: Any) -> None:
         parent = parent[key] if isinstance(key, int) else parent.setdefault(key, {})
     if value is not None:
         parent[path[-1]] = value
-    elif isinstance(parent, list) or path[-1] in parent:
-        del parent[path[-1]]
+    elif isinstance(parent, list):
+        del parent[int(path[-1])]
+    else:
+        parent.pop(path[-1], None)

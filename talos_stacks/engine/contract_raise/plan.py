@@ -15,13 +15,14 @@ from talos_stacks.findings import Finding, did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
 from talos_stacks.machineconfig.contracts.file_edits import Edit, File, node_mask_edits, replacing_edits, write
-from talos_stacks.machineconfig.contracts.meaning import Difference, Meaning, find_differences, meanings_of
+from talos_stacks.machineconfig.contracts.meaning import Difference, Meaning, find_differences, meaning
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions
 from talos_stacks.machineconfig.contracts.stack_file import (
     with_contract,
     with_declined_defaults,
     with_moved_waivers,
 )
+from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import ConfigError
@@ -108,7 +109,7 @@ def plan_raise(stack: StackFile, contract: Contract, accepted: Sequence[str]) ->
     """Plan a raise without changing the project. Raises CliError if the stack is invalid as it is."""
     start = RaisePlan(stack.name, prepare(stack).plan, contract, accepted)
     try:
-        planner = _Planner(stack, start, meanings_of(start.old), [*other_stacks(stack)])
+        planner = _Planner(stack, start, _meanings_of(start.old), [*other_stacks(stack)])
         plan = planner.best_plan()
     except ConfigError as error:
         raise CliError(f"{stack.path.name}: {error}") from None
@@ -213,7 +214,7 @@ class _Planner:
         start, rendered = self.start, self._render(text)
         declined = {
             default.name: default
-            for difference in find_differences(self.meanings, meanings_of(rendered))
+            for difference in find_differences(self.meanings, _meanings_of(rendered))
             if (default := difference.default)
             and default.name in declinable_defaults(start.contract)
             and not start.is_accepted(difference)
@@ -223,7 +224,7 @@ class _Planner:
         new, errors = self._check(text)
         if start.is_raise and (moved := with_moved_waivers(text, new.topology, (*errors, *new.warned))) != text:
             text, (new, errors) = moved, self._check(moved)
-        meanings = meanings_of(new)
+        meanings = _meanings_of(new)
         unbuilt = [
             f"{name}: its config cannot be built" for name in self.meanings if name not in meanings and not errors
         ]
@@ -261,3 +262,10 @@ class _Planner:
 def _written_name(stack: StackFile) -> str:
     """Return the stack file's name, or the path of its target if it is a symlink."""
     return str(stack.path.resolve()) if stack.path.is_symlink() else stack.path.name
+
+
+def _meanings_of(plan: Plan) -> dict[str, Meaning]:
+    """Return the meaning of each config that can be built, by node name."""
+    nodes = (node for node in plan.topology.nodes if node.name in plan.patches)
+    finals = (build_shared_config(plan.topology, node, plan.patches[node.name]) for node in nodes)
+    return {final.node.name: meaning(final.documents) for final in finals if isinstance(final, FinalConfig)}

@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
 from talos_stacks.lifecycle.kubeadm_removal.machine import has_unfinished_removal
-from talos_stacks.lifecycle.manifests import desired
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import describe_takeovers
 from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -222,7 +222,7 @@ async def _inspect(client_pool: ClientPool, topology: Topology, node: Node, repo
 
 async def _list_kubernetes_nodes(
     client_pool: ClientPool, topology: Topology
-) -> tuple[list[Heartbeat] | str | NoKubeconfig, desired.Rollouts]:
+) -> tuple[list[Heartbeat] | str | NoKubeconfig, unverified.Rollouts]:
     """Return the Nodes and their Leases from the endpoint, or why that failed, and the manifests' open entries."""
     last_error = ""
     control_planes = topology.members if client_pool.has_kubeadm_credentials else topology.controlplanes
@@ -242,7 +242,7 @@ async def _list_kubernetes_nodes(
             ) as client:
                 renewals = await nodes.last_heartbeats(client)
                 listed = [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]
-                return listed, await desired.observe(client)
+                return listed, await unverified.observe(client)
         except KubernetesError as error:
             return str(error), {}
     return NoKubeconfig(last_error), {}

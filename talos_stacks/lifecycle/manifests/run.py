@@ -16,6 +16,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import (
     HANDOVER,
     Applier,
@@ -28,12 +29,8 @@ from talos_stacks.lifecycle.manifests.apply import (
 from talos_stacks.lifecycle.manifests.desired import (
     DesiredManifests,
     Released,
-    find_due,
-    forget_all_but,
     read_desired_manifests,
-    record,
     secret_references,
-    verify,
 )
 from talos_stacks.lifecycle.manifests.prune import Pruner
 from talos_stacks.lifecycle.manifests.spec import STAGED, UNLISTED, BootstrapManifests, Manifests, Secrets, is_synced
@@ -141,7 +138,7 @@ class _Sync:
             for reference, item in workloads.items()
             if not self._state or is_synced(name_of(item.manifest), self._manifests, self._state)
         }
-        await record(api, workloads, changed, settled=settled)
+        await unverified.record(api, workloads, changed, settled=settled)
 
     def _pruner(self, api: Client) -> Pruner:
         kept = {*self._desired, *self._secrets, *self._released}
@@ -162,9 +159,9 @@ class _Sync:
 
     async def _rolled_out(self, api: Client) -> str:
         """Wait for what this sync has changed. Older entries wait for the end of the update, which may repair them."""
-        await forget_all_but(api, {*self._desired, *self._released})
-        own = {key: pending for key, pending in (await verify(api)).items() if key in self._changed}
-        due = find_due(own, self._manifests.held)
+        await unverified.forget_all_but(api, {*self._desired, *self._released})
+        own = {key: pending for key, pending in (await unverified.verify(api)).items() if key in self._changed}
+        due = unverified.find_due(own, self._manifests.held)
         if own and not due:
             reasons = format_reasons({key: pending.reason for key, pending in own.items()})
             warn(self._wait_options.report, f"not waiting for a rollout that lacks an available Node: {reasons}")
@@ -213,6 +210,7 @@ async def retry_with_api(
 
 
 def format_reasons(reasons: Mapping[Reference, str]) -> str:
+    """Join each object and its reason into one line."""
     return "; ".join(f"{reference}: {reason}" for reference, reason in reasons.items())
 
 
@@ -273,7 +271,7 @@ async def record_new_cluster(
         # The unlisted objects are not created either if the node lists no manifests, as in the default lab.
         if listed:
             workloads[:] = filter(controllers.is_workload, await Applier(api).resolve({**listed, "": unlisted}))
-            await record(api, workloads, workloads)
+            await unverified.record(api, workloads, workloads)
         return ""
 
     async with wait_options.client_pool(credentials) as client_pool:
@@ -288,7 +286,7 @@ async def wait_for_entries(topology: Topology, credentials: Credentials, wait_op
     held = [node.name for node in topology.held]
 
     async def verify(api: Client) -> str:
-        return format_reasons(find_due(await verify(api), held))
+        return format_reasons(unverified.find_due(await unverified.verify(api), held))
 
     with suppress(NotReady, OperationError):
         async with wait_options.client_pool(credentials) as client_pool:

@@ -14,7 +14,7 @@ from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, WaitOptions
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.manifests import desired
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import (
     CORDON,
     SOAK,
@@ -64,7 +64,7 @@ class OpenRecords:
 
     records: Sequence[OpenRecord]
     nodes: Mapping[str, Node]
-    rollouts: desired.Rollouts = field(default_factory=dict)
+    rollouts: unverified.Rollouts = field(default_factory=dict)
 
     @classmethod
     def of(cls, machines: Iterable[Addressable], listed: Sequence[Node]) -> "OpenRecords":
@@ -127,7 +127,7 @@ async def read_open_records(
 
     async def read(api: Client) -> OpenRecords:
         records = OpenRecords.of(machines, list(await nodes.nodes(api)))
-        return replace(records, rollouts=await desired.observe(api))
+        return replace(records, rollouts=await unverified.observe(api))
 
     return await query_api(control_planes, credentials, wait_options, read)
 
@@ -181,8 +181,8 @@ def _own_records(name: str, node: Node) -> Iterator[OpenRecord]:
         yield OpenRecord(name, Work.COMMAND, f"its {command} was interrupted", f"run `talos-stacks {command} {name}`")
 
 
-def _manifest_records(rollouts: desired.Rollouts, held: Collection[str]) -> Iterator[OpenRecord]:
-    for workload, reason in desired.find_due(rollouts, held).items():
+def _manifest_records(rollouts: unverified.Rollouts, held: Collection[str]) -> Iterator[OpenRecord]:
+    for workload, reason in unverified.find_due(rollouts, held).items():
         cause = f"it has not been healthy since its manifest created or changed it: {reason}"
         yield OpenRecord(str(workload), Work.MANIFEST, cause, _FIX_OR_REMOVE)
 

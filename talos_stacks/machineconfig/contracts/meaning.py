@@ -16,11 +16,9 @@ from talos_stacks.machineconfig.contracts.arguments import jwt_authenticators, n
 from talos_stacks.machineconfig.contracts.defaults import NEW_DEFAULTS, NewDefault
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.disk_settings import REAL_DISK_CEL
-from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 from talos_stacks.machineconfig.link_settings import LINK_KINDS
 from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, kind_of, without_indexes
-from talos_stacks.machineconfig.plan import Plan
 from talos_stacks.machinery.base import AUDIT_POLICY, default_pod_network
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
@@ -335,13 +333,6 @@ class Difference:
     def is_within(self, path: str) -> bool:
         """Return whether the value is at or below a path that the user typed, or in a document with that title."""
         return self.path == path or self.path.startswith(tuple(path + separator for separator in ".:["))
-
-
-def meanings_of(plan: Plan) -> dict[str, Meaning]:
-    """Return the meaning of each config that can be built, by node name."""
-    nodes = (node for node in plan.topology.nodes if node.name in plan.patches)
-    finals = (build_shared_config(plan.topology, node, plan.patches[node.name]) for node in nodes)
-    return {final.node.name: meaning(final.documents) for final in finals if isinstance(final, FinalConfig)}
 
 
 def find_differences(old: Mapping[str, Meaning], new: Mapping[str, Meaning]) -> list[Difference]:

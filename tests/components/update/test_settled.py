@@ -16,7 +16,7 @@ from talos_stacks.clients.talos import Code, TalosError
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.inspection.effects import Effect
 from talos_stacks.lifecycle.inspection.fault import Fault
-from talos_stacks.lifecycle.manifests import desired
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import COMMAND, CORDON, SOAK, UNVERIFIED
 from talos_stacks.lifecycle.updates.settled import is_settled
 from talos_stacks.project import DATA
@@ -52,7 +52,7 @@ def annotated(key):
 
 def open_manifest_entry(run):
     workload = Reference("Deployment", "default", "shop", "apps")
-    run.monkeypatch.setattr(desired, "observe", AsyncMock(return_value={workload: None}))
+    run.monkeypatch.setattr(unverified, "observe", AsyncMock(return_value={workload: None}))
 
 
 REASONS = {

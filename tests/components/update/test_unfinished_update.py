@@ -21,7 +21,7 @@ from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import OPEN_PORTS
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
-from talos_stacks.lifecycle.manifests import desired
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.rollout import outcome
 from talos_stacks.state import StateIndex
@@ -193,7 +193,7 @@ async def test_plain_preview_names_the_workload_that_failed_the_last_look(
 ):
     workload = Reference("Deployment", "shop", "web", "apps")
     rollouts = {workload: Pending("0 of 1 pods are available")} if is_open else {}
-    monkeypatch.setattr(desired, "observe", AsyncMock(return_value=rollouts))
+    monkeypatch.setattr(unverified, "observe", AsyncMock(return_value=rollouts))
     registry = ProgramRegistry(has_first_workloads=is_new_cluster and is_open)
     monkeypatch.setattr(unfinished_update, "current_program", lambda: registry)
     state = replace(STATE, is_bootstrapped=not is_new_cluster)

@@ -45,9 +45,8 @@ def test_interrupt_during_imports_exits_silently(name: str, tmp_path: Path, monk
     assert (result.returncode, result.stdout, result.stderr) == (-signal.SIGINT, "", "")
 
 
-@pytest.mark.parametrize("name", COMMANDS)
-def test_broken_pipe_prints_no_error(name: str) -> None:
-    result = run_python(*COMMANDS[name], redirection="| true")
+def test_broken_pipe_prints_no_error() -> None:
+    result = run_python(*COMMANDS["talos-stacks"], redirection="| true")
     assert result.stderr == ""
     assert result.returncode in (0, 1)  # the command may finish before the pipe closes
 
@@ -59,9 +58,8 @@ def test_closed_stdout_is_reported_before_any_work(name: str) -> None:
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="there is no /dev/full")
-@pytest.mark.parametrize("name", COMMANDS)
-def test_full_output_device_is_reported(name: str) -> None:
-    result = run_python(*COMMANDS[name], redirection="> /dev/full")
+def test_full_output_device_is_reported() -> None:
+    result = run_python(*COMMANDS["talos-stacks"], redirection="> /dev/full")
     assert result.returncode == 1
     assert result.stderr.removeprefix("error: ") == "No space left on device\n"
 

@@ -22,7 +22,7 @@ from talos_stacks.engine.plugin.resources.cluster import BootstrapManifestsResou
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, KUBELET, Condition
 from talos_stacks.lifecycle.health.polling import ONE_TRY, Backoff
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.manifests import desired
+from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import UNCHECKED, describe_takeovers
 from talos_stacks.lifecycle.manifests.run import (
     create_bootstrap_objects,
@@ -46,7 +46,7 @@ NAMESPACE = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "web"
 SECRET = "/api/v1/namespaces/web/secrets/key"
 NODES = "/api/v1/nodes"
 AGENT = "/apis/apps/v1/namespaces/default/daemonsets/agent"
-RECORD = f"/api/v1/namespaces/kube-system/configmaps/{desired.NAME}"
+RECORD = f"/api/v1/namespaces/kube-system/configmaps/{unverified.NAME}"
 TOPOLOGY = lab_topology()
 BUILT_IN: dict[str, list[Json]] = {"11-core-dns": []}
 NO_CREDENTIALS = Credentials(b"", b"", b"")
@@ -326,7 +326,7 @@ def create_as_talos(cluster: Cluster, manifest: str = "99-own") -> None:
 async def open_entries(cluster: Cluster) -> list[str]:
     """Return the entries that the end of an update leaves open."""
     await wait_for_entries(TOPOLOGY, NO_CREDENTIALS, ONE_TRY)
-    return [str(reference) for reference in await desired.observe(cluster.store.client())]
+    return [str(reference) for reference in await unverified.observe(cluster.store.client())]
 
 
 async def deploy_healthy_agent(cluster: Cluster) -> None:
@@ -402,14 +402,14 @@ async def test_sync_that_is_killed_after_a_change_leaves_its_entry(cluster: Clus
 async def test_entry_that_cannot_be_written_first_does_not_stop_the_apply(cluster: Cluster, monkeypatch) -> None:
     await deploy_healthy_agent(cluster)
     add_unavailable_agent(cluster, image="repaired")
-    merge = desired.merge_data
+    merge = unverified.merge_data
 
     async def merge_once_repaired(*arguments):
         if cluster.store.objects[AGENT]["spec"]["image"] != "repaired":
             cluster.store.fails = 1
         await merge(*arguments)
 
-    monkeypatch.setattr(desired, "merge_data", merge_once_repaired)
+    monkeypatch.setattr(unverified, "merge_data", merge_once_repaired)
     with pytest.raises(OperationError, match="DaemonSet default/agent: 0 of 1 pods are available"):
         await cluster.sync()
 
