@@ -6,6 +6,7 @@
 import shlex
 import textwrap
 from collections.abc import Mapping
+from itertools import takewhile
 from typing import Any
 
 import click
@@ -138,12 +139,13 @@ class Group(Documented, click.Group):
         try:
             return super().parse_args(ctx, list(args))
         except click.NoSuchOption as error:
-            name = next((word for word in args if word in self.list_commands(ctx)), "")
-            if name:
-                args.remove(name)
-            elif error.possibilities:
+            found = (index for index, word in enumerate(args) if word in self.list_commands(ctx))
+            start = next((index for index in found if args[index - 1] not in ("--stack", "--project")), len(args))
+            names = list(takewhile(lambda word: not word.startswith("-"), args[start:]))
+            if not names and error.possibilities:
                 raise
-            ctx.fail(f"Options must follow the command: `{ctx.command_path} {name or 'COMMAND'} {shlex.join(args)}`")
+            words = [*(names or ["COMMAND"]), *args[:start], *args[start + len(names) :]]
+            ctx.fail(f"Options must follow the command: `{ctx.command_path} {shlex.join(words)}`")
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

@@ -255,3 +255,15 @@ def test_arguments_of_another_program_stay_as_they_are(line, name, passed_on):
 def test_unknown_option_is_reported_without_its_value(run):
     code, _, err = run("check", "--token=hunter2")
     assert code == 1 and "'--token'" in err and "hunter2" not in err
+
+
+@pytest.mark.parametrize(
+    ("typed", "corrected"),
+    [
+        ("--stack prod etcd status", "etcd status --stack prod"),
+        ("--stack lab up --yes", "up --stack lab --yes"),
+        ("--stack lab lab run -- ls", "lab run --stack lab -- ls"),
+    ],
+)
+def test_corrected_command_line_keeps_subcommands_and_values_in_place(typed, corrected, run):
+    assert f"`talos-stacks {corrected}`" in run(*typed.split())[2]
