@@ -1,7 +1,6 @@
 """The patch files of a project: its own, plus the built-in patches that it neither overrides nor disables."""
 
 import re
-import shutil
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache, cached_property
@@ -26,6 +25,7 @@ from talos_stacks.machineconfig.templates.environment import TemplateRenderError
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_TEMPLATE_LENGTH, TemplateRejectedError
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.lock import ProjectLock, read_lock
+from talos_stacks.project.write_files import copy_tree
 from talos_stacks.topology import Topology
 
 _MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
@@ -127,7 +127,7 @@ class Sources:
     def copy_to(self, root: Path) -> None:
         """Copy the project's patches to a scratch project's ``root``, where the same built-in patches then apply."""
         if self.root.is_dir():
-            shutil.copytree(self.root, root)
+            copy_tree(self.root, root)
         lock = ProjectLock(uses_built_in_patches=self.inherits, obsolete_patches=sorted(self._obsolete))
         (root.parent / LOCK_FILE).write_text(lock.text(), encoding="utf-8")
 

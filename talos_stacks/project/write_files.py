@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from collections.abc import Container, Mapping
 from pathlib import Path
 
@@ -37,3 +38,12 @@ def write_inventory(stack: StackRef, records: Mapping[str, Record]) -> None:
     machines = [{**record, "node": name} for name, record in records.items()]
     text = json.dumps({"machines": machines}, indent=2)
     write_all({file_name(stack.name): f"{text}\n"}, stack.folder, force=True)
+
+
+def copy_tree(source: Path, target: Path) -> Path:
+    """Copy a folder with the content of its links. A broken link stays a link, for the checks to report or ignore."""
+
+    def copy(old: str, new: str) -> None:
+        shutil.copy2(old, new, follow_symlinks=Path(old).exists())
+
+    return shutil.copytree(source, target, copy_function=copy)

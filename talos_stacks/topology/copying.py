@@ -32,6 +32,9 @@ def independent_copy(cluster: Mapping[str, Any], original: Topology, name: str) 
         match path:
             case ("nodes", int(), "name") | ("bootstrapNode",) | ("waivers", int(), "node"):
                 set_value(result, path, copied_node_name(value, original, name))
+            case ("rollout", "after") if value:  # The original may already name its copy.
+                entries = zip(value, original.rollout.after, strict=True)
+                set_value(result, path, [entry for entry, predecessor in entries if predecessor.stack != name])
     return result
 
 

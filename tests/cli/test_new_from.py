@@ -121,6 +121,34 @@ def test_link_among_the_patches_stays_a_link(project, run):
     assert (project / "patches/stack/staging/.ours.yaml").is_symlink()
 
 
+def test_dropped_environment_is_named_and_header_survives_a_byte_order_mark(project, run):
+    text = PROD.replace("config:", "environment: [ours/prod]\nsecretsprovider: awskms://prod\nconfig:")
+    (project / "Pulumi.prod.yaml").write_text(text, encoding="utf-8-sig", newline="\r\n")
+    code, _, err = run("new", "staging", "--from", "prod", *options(ANSWERS))
+    assert code == 0 and "not copied from prod: environment, secretsprovider," in err
+    copy = (project / "Pulumi.staging.yaml").read_text(encoding="utf-8-sig")
+    assert copy.startswith("# yaml-language-server: $schema=docs/stack.schema.json\nconfig:") and "prod" not in copy
+
+
+@pytest.mark.parametrize("after", ["[staging]", "[{ stack: staging, soak: 60 }]"])
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_copy_does_not_follow_itself(after, is_shared, project, run):
+    rollout = f"rollout: {{ after: {after} }}\n"
+    line = "extends: [shared/order.yaml]\n" if is_shared else rollout
+    text = PROD.replace("    name: prod\n", f"    name: prod\n    {line}")
+    write_files(project, {"Pulumi.prod.yaml": text.encode(), "shared/order.yaml": rollout.encode()})
+    assert run("new", "staging", "--from", "prod", *options(ANSWERS))[0] == 0
+    assert run("stacks")[1].split() == ["staging", "prod"]
+
+
+@pytest.mark.parametrize(("link", "code"), [("all/70-a.yaml", 1), ("stack/staging", 1), ("stack/prod/.#70-a.yaml", 0)])
+def test_broken_link_is_reported_unless_it_is_hidden(link, code, project, run):
+    write_files(project, {"Pulumi.prod.yaml": PROD.encode(), "patches/stack/prod/.gitkeep": b""})
+    (project / "patches" / link).symlink_to("missing")
+    result, _, err = run("new", "staging", "--from", "prod", *options(ANSWERS))
+    assert result == code and (f"patches/{link}: is a broken symlink" in err) == bool(code)
+
+
 def test_prompts_lead_to_another_subnet(project, run, monkeypatch):
     (project / "Pulumi.prod.yaml").write_text(PROD)
     lines = ["prod", "staging", "10.8.0.10", "10.8.0.11", "S2", "10.8.0.12", "10.8.0.0/24", "10.8.0.1", *[""] * 4]
@@ -149,6 +177,9 @@ def test_prompts_lead_to_another_subnet(project, run, monkeypatch):
         (["b", "--from=prod", *options(ANSWERS), "--set=nodes[7].name=c"], "has no place for this key"),
         (["b", "--from=prod", *options(ANSWERS), "--set=netwrk.vip=c"], "netwrk: unknown key"),
         (["b", "--from=prod", *options({**ANSWERS, "network.vip": "x"})], "network.vip"),
+        (["b", "--from=prod", *options(ANSWERS), "--set=nodes[1]=none"], "remove nodes in the new file"),
+        (["b", "--from=prod", *options(ANSWERS), "--set=nodes=none"], "remove nodes in the new file"),
+        (["b", "--from=prod", *options(ANSWERS), "--set=platform=none"], "platform: is missing"),
         ([], "name the project folder"),
     ],
 )

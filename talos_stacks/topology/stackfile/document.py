@@ -25,7 +25,7 @@ from talos_stacks.topology.stackfile.syntax import (
 )
 
 _NOT_ASCII = re.compile(r"[^ -~]")
-_HEADER = re.compile(rb"(#.*\n)+")
+_HEADER = re.compile(rb"(\xef\xbb\xbf)?(#.*\n)+")
 _SECRET_COMMENT = re.compile(rb"^ *#.*\b(secure|encryptionsalt|encryptedkey): .*\n?", re.MULTILINE)
 
 Values = Mapping[str, Any]
@@ -116,9 +116,10 @@ def edit_cluster(file: str, content: bytes, cluster: Values, read: FileReader) -
 
 
 def without_secrets(file: str, content: bytes) -> tuple[bytes, list[str]]:
-    """Return a stack file's content for another stack, and the config keys that it lacks. Raises StackFileError.
+    """Return a stack file's content for another stack, and the keys that it lacks. Raises StackFileError.
 
     Pulumi's settings for encryption go, and so do the project's other keys, because a secret may be in plaintext.
+    An ``environment`` of Pulumi ESC goes too, because it would give the other stack the secrets of this one.
     """
     document = StackDocument.parse(file, content)
     config = document.values["config"]
@@ -130,8 +131,9 @@ def without_secrets(file: str, content: bytes) -> tuple[bytes, list[str]]:
     edited = _edit(document, content, {"config": kept})
     header = _HEADER.match(content)
     if header and not edited.startswith(header[0]):  # It was removed together with the first key.
-        edited = header[0] + edited
-    return _SECRET_COMMENT.sub(b"", edited), [short_key(key) for key in config if key not in kept]
+        edited = header[0] + edited.removeprefix(codecs.BOM_UTF8)
+    chosen = [key for key in ("environment", "secretsprovider") if key in document.values]
+    return _SECRET_COMMENT.sub(b"", edited), [*chosen, *(short_key(key) for key in config if key not in kept)]
 
 
 def _edit(document: StackDocument, content: bytes, wanted: dict[str, Any]) -> bytes:

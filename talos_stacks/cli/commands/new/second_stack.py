@@ -1,6 +1,7 @@
 """`talos-stacks new --from`: copy a stack file, and ask for the values that must differ."""
 
 import copy
+import os
 import re
 import shutil
 import sys
@@ -23,7 +24,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load as load_yaml
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.shared_files import read_shared_file
-from talos_stacks.project.write_files import write_all
+from talos_stacks.project.write_files import copy_tree, write_all
 from talos_stacks.topology import Topology, copying, load, stackfile
 from talos_stacks.topology.claims import SHARED_WITH_STACK, duplicate_claims
 from talos_stacks.topology.node_ranges import mapping
@@ -88,7 +89,7 @@ def _patches_to_copy(folder: Path, original: Topology, name: str) -> dict[str, s
     for node in original.nodes:
         directories[f"node/{node.name}"] = f"node/{copying.copied_node_name(node.name, original, name)}"
     root = folder / "patches"
-    return {old: new for old, new in directories.items() if (root / old).is_dir() and not (root / new).exists()}
+    return {old: new for old, new in directories.items() if (root / old).is_dir() and not os.path.lexists(root / new)}
 
 
 def _copy_patches(root: Path, directories: Mapping[str, str]) -> None:
@@ -123,6 +124,9 @@ class _Form:
         for key, text in given.items():
             self.answers |= self._addresses_of(key, text) if key in _ROLE_LISTS else {parse_path(key): text}
         self.answers.pop(_NAME, None)
+        for key in self.answers:
+            if key[:1] == ("nodes",) and all(isinstance(part, int) for part in key[1:]):
+                raise CliError(f"--set {format_path(key)}: name one key of a node; add or remove nodes in the new file")
 
     def _is_derived(self, key: KeyPath, keys: Mapping[KeyPath, str]) -> bool:
         """Return whether a value follows an address that is asked for."""
@@ -186,7 +190,8 @@ class _Form:
         for index, node in enumerate(self._base["nodes"]):
             address, vm_id = self.answers.get(("nodes", index, "address")), ("nodes", index, "vmId")
             if address and self._has_default_vm_id(node) and vm_id not in self.answers:
-                copying.set_value(cluster, vm_id, default_vm_id(cluster, address).get("vmId"))
+                with suppress(LookupError, TypeError):  # The validation reports an answer that broke `platform`.
+                    copying.set_value(cluster, vm_id, default_vm_id(cluster, address).get("vmId"))
         return cluster
 
 
@@ -213,7 +218,7 @@ def _validate(
     with TemporaryDirectory() as scratch:
         root = folder / "patches"
         if patches:  # The project gets the copies only if the stack is valid.
-            root = shutil.copytree(root, Path(scratch, "patches"))
+            root = copy_tree(root, Path(scratch, "patches"))
             _copy_patches(root, patches)
             with suppress(FileNotFoundError):
                 shutil.copy(folder / LOCK_FILE, scratch)
