@@ -93,11 +93,6 @@ def is_project(folder: Path) -> bool:
     return is_ours and not re.search("^main:", text, re.M)
 
 
-def cluster_stacks(folder: Path) -> list[str]:
-    """Return the names of the stacks whose file has a cluster, and not only a foundation."""
-    return [name for name in stack_names(folder) if _describes_cluster(folder / f"Pulumi.{name}.yaml")]
-
-
 def _describes_cluster(stack_file: Path) -> bool:
     try:
         return f"{PROJECT}:cluster".encode() in stack_file.read_bytes()

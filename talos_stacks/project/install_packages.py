@@ -63,6 +63,17 @@ def requirement_of(entry: str) -> str:
     return " ".join(without_hashes(without_comment(entry)).replace("\\\n", "").split())
 
 
+def release_error(text: str) -> str:
+    """Return an error unless a requirements file names talos-stacks with a URL or a hash, or else an empty string.
+
+    With only the name, pip would ask a public index, where anyone can publish under that name.
+    """
+    releases = [without_comment(entry) for entry in entries_in(text) if RELEASE.match(entry.lstrip())]
+    if releases and all("@" in release or HASH_OPTION.search(release) for release in releases):
+        return ""
+    return f"{REQUIREMENTS} has no line `talos-stacks @ URL`; to write it, run `talos-stacks update`"
+
+
 def install(python: Path, requirements: Path, hashes: Path | None, folder: Path) -> int:
     """Run pip in the project's folder, and return its exit code."""
     text = decode(requirements.read_bytes())
@@ -132,6 +143,8 @@ class _Pip:
 
 
 if __name__ == "__main__":
+    if error := release_error(decode(Path(REQUIREMENTS).read_bytes())):
+        sys.exit(error)
     locked = Path(HASHES) if Path(HASHES).exists() else None
     if exit_code := install(Path(sys.executable), Path(REQUIREMENTS), locked, Path.cwd()):
         sys.stderr.write(

@@ -13,7 +13,7 @@ from pathlib import Path, PurePosixPath
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.project import SCHEMA_FILE, cluster_stacks
+from talos_stacks.project import SCHEMA_FILE, stack_names
 from talos_stacks.project.git_ignore import tracks_any
 from talos_stacks.project.ignored_files import plan_ignored_files
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
@@ -133,7 +133,7 @@ class _Planner:
     def set_up(self, name: str, content: bytes) -> None:
         """Write a requested pipeline where its system reads it, with the project's stacks to rehearse."""
         own = content
-        if stacks := cluster_stacks(self._project):
+        if stacks := [stack for stack in stack_names(self._project) if _has_cluster(self._project, stack)]:
             own = _REHEARSED.sub(lambda _: f"[{', '.join(stacks)}]".encode(), content)
         wanted = {name: own}
         if name.startswith(_WORKFLOWS):
@@ -257,6 +257,17 @@ class _Planner:
             self.changes.notes.append(
                 f"Pulumi.yaml cannot be edited safely; make sure that it has {required[0].decode()}"
             )
+
+
+def _has_cluster(project: Path, stack: str) -> bool:
+    """Return whether a stack file has a cluster. An invalid file counts, so that the pipeline reports it."""
+    try:
+        values = load((project / f"Pulumi.{stack}.yaml").read_text(encoding="utf-8-sig"))[0]
+        return any(str(key).rpartition(":")[2] == "cluster" for key in values["config"])
+    except (ConfigError, UnicodeDecodeError):
+        return True
+    except (OSError, LookupError, TypeError):
+        return False
 
 
 def _workflow_of(name: str) -> str:

@@ -293,7 +293,7 @@ def merge_requirements(
 
 def _is_better_source(requirement: str, version: str, lock: ProjectLock | None) -> bool:
     """Return whether the project's line has a URL or a hash of this release that the installation does not know."""
-    url = _URL.search(requirement)
+    url = _URL.search(without_comment(requirement))
     if url is None or _LOCAL_URL.search(requirement) or version not in requirement:
         return False
     lines = release_lines()

@@ -3,10 +3,13 @@
 import io
 import json
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
+from talos_stacks.project import install_packages
+from talos_stacks.project.install_packages import release_error
 from talos_stacks.project.requirements import pins_in, release_pins
 from tests.cli.new_answers import PLATFORMS, arguments
 from tests.projects import files_added_by_git, read_files
@@ -61,6 +64,13 @@ def test_pipeline_rehearses_the_stacks_of_the_project(ci, name, project, run):
     assert "[mine] # the stacks to rehearse" in (project / name).read_text()
 
 
+def test_pipeline_finds_clusters_by_their_key_and_not_by_a_comment(project, run):
+    (project / "Pulumi.short.yaml").write_text("config:\n  cluster: {}\n")
+    (project / "Pulumi.base.yaml").write_text("# no talos-stacks:cluster\nconfig:\n  foundation: {}\n")
+    run("update", "--project", "mine", "--ci=gitlab", "--yes")
+    assert "[mine, short] # the stacks to rehearse" in (project / "pipelines/gitlab.yml").read_text()
+
+
 def test_own_workflow_of_the_same_name_is_kept(project, run):
     (own := project / ".github/workflows/apply.yml").parent.mkdir(parents=True)
     own.write_text("ours")
@@ -100,3 +110,15 @@ def test_setup_needs_the_release_of_the_project(project, run):
     (project / "talos-stacks.json").write_text(json.dumps({"version": "0.0.9"}))
     code, _, err = run("setup", "--project", "mine")
     assert code == 1 and "install 0.0.9, or run `talos-stacks update` first" in " ".join(err.split())
+
+
+@pytest.mark.parametrize("text", ["", "ours==1\n", "talos-stacks\n", "Talos_Stacks==0.12.0 # me@example.com\n"])
+def test_release_never_comes_from_an_index_by_its_name_alone(text, project, run):
+    (project / "requirements.txt").write_text(text)
+    error = release_error(text)
+    code, _, err = run("setup", "--project", "mine")
+    assert code == 1 and "run `talos-stacks update`" in error and error in " ".join(err.split())
+    command = [sys.executable, "-I", install_packages.__file__]
+    assert subprocess.run(command, cwd=project, capture_output=True, text=True, check=False).stderr == f"{error}\n"
+    run("update", "--project", "mine", "--yes")
+    assert not release_error((project / "requirements.txt").read_text())

@@ -6,7 +6,7 @@ from talos_stacks.core.console.terminal import print_progress, print_result, war
 from talos_stacks.core.errors import CliError
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.environment_update import built_environment, switch_environment
-from talos_stacks.project.install_packages import HASHES, REQUIREMENTS
+from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, release_error
 from talos_stacks.project.lock import read_lock
 from talos_stacks.project.release import installed_release
 from talos_stacks.project.requirements import read_requirements, unverified_entries
@@ -32,6 +32,8 @@ def run(options: Options) -> int:
             f" install {lock.version}, or run `talos-stacks update` first"
         )
     text, hashes = read_requirements(folder / REQUIREMENTS), read_requirements(folder / HASHES)
+    if error := release_error(text):
+        raise CliError(error)
     for finding in unverified_entries(text, hashes):
         warn(str(finding))
     print_progress(f"installing the packages in {REQUIREMENTS}")
