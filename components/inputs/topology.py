@@ -39,8 +39,6 @@ A mapping may hold typed objects."""
 
 @dataclass(frozen=True)
 class ResolvedOutput:
-    """The result of an Output."""
-
     value: str | None = field(repr=False)
     """None if a preview does not know it, or if it has a problem."""
     is_secret: bool

@@ -28,8 +28,6 @@ class _Platform(pulumi.ComponentResource):
 
 
 class BareMetal(PlatformModule):
-    """The bare-metal platform."""
-
     Platform = _Platform
     messages = PlatformMessages(after_removal="; you can then reuse the machine or power it off")
     creates_machines = uses_cluster_name = False

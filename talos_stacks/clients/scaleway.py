@@ -93,8 +93,6 @@ _ROOT_SLOT = "0"
 
 @dataclass(frozen=True)
 class ServerType:
-    """An Instance type."""
-
     architecture: str
     """The name that Talos uses: amd64 or arm64."""
     cpus: int

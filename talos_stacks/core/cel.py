@@ -103,8 +103,6 @@ def _environment() -> celpy.Environment:
 
 
 class Expression:
-    """A parsed expression."""
-
     def __init__(self, text: str) -> None:
         """Raises ExpressionError for a syntax error, an unknown name or an exceeded limit."""
         if len(text) > CEL_LENGTH:

@@ -19,8 +19,6 @@ async def identify(_: object, reports: MachineReports) -> None:
 
 
 class OpenStack(PlatformModule):
-    """The OpenStack platform."""
-
     Platform, Node = Platform, Node
     messages = PlatformMessages(
         after_removal=", and its server is deleted with its volumes",

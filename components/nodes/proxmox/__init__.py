@@ -12,8 +12,6 @@ from .provider import environment
 
 
 class Proxmox(PlatformModule):
-    """The Proxmox VE platform."""
-
     Platform, Node = Platform, Node
     messages = PlatformMessages(
         after_removal=", and its VM is deleted",

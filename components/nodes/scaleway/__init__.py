@@ -21,8 +21,6 @@ async def identify(_: object, reports: MachineReports) -> None:
 
 
 class Scaleway(PlatformModule):
-    """The Scaleway platform."""
-
     Platform, Node = Platform, Node
     messages = PlatformMessages(
         after_removal=", and its Instance is deleted with its volumes",

@@ -49,8 +49,6 @@ examples:
 
 @dataclass(frozen=True, kw_only=True)
 class AccessOptions(Options):
-    """The options of `access`."""
-
     node: Sequence[str]
     role: str
     lifetime: timedelta

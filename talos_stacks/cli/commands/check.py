@@ -73,8 +73,6 @@ _EXIT_FINDINGS = 2
 
 @dataclass(frozen=True, kw_only=True)
 class CheckOptions(Options):
-    """The options of `check`."""
-
     without_secrets: bool
     from_rev: str | None
     lists_checks: bool

@@ -80,8 +80,6 @@ exit codes:
 
 @dataclass(frozen=True, kw_only=True)
 class DiffOptions(Options):
-    """The options of `diff`."""
-
     node: Sequence[str]
     old: Path | None
     new: Path | None

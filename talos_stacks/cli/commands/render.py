@@ -61,8 +61,6 @@ _fork_tasks: list[Callable[[], dict[str, str]]] = []
 
 @dataclass(frozen=True, kw_only=True)
 class RenderOptions(Options):
-    """The options of `render`."""
-
     node: Sequence[str]
     out: Path | None
     show_secrets: bool

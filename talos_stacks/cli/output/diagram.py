@@ -37,8 +37,6 @@ class ZoneBox:
 
 @dataclass(frozen=True)
 class Diagram:
-    """The diagram of one topology."""
-
     topology: Topology
     api: ApiEndpoint
     zones: tuple[ZoneBox, ...]

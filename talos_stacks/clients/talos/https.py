@@ -17,8 +17,6 @@ _MAX_BODY = 1 << 22  # bytes
 
 @dataclass(frozen=True)
 class Response:
-    """A complete HTTP response."""
-
     status: int
     body: bytes
 

@@ -21,8 +21,6 @@ from talos_stacks.topology import stackfile
 
 @dataclass
 class UpdateImpact:
-    """The effect of an update on all stacks."""
-
     differences: list[NodeDifference] = field(default_factory=list)
     possible: list[str] = field(default_factory=list)
     """Changes that cannot be shown, because the earlier machine config cannot be rendered."""

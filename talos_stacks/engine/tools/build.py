@@ -109,8 +109,6 @@ class ToolError(CliError):
 
 @dataclass(frozen=True)
 class BuildPlan:
-    """One program to build."""
-
     folder: Path
     """The folder with go.mod and go.sum."""
     package: str

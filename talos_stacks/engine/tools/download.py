@@ -85,8 +85,6 @@ _FIX = f"nothing was installed. Check your proxy and the mirror in {DOWNLOADS_VA
 
 @dataclass(frozen=True)
 class DownloadPlan:
-    """One archive to download."""
-
     release: Release
     version: str
     archive: str

@@ -46,8 +46,6 @@ class StepKind(StrEnum):
 
 @dataclass(frozen=True)
 class RolloutStep:
-    """One step of one node."""
-
     kind: StepKind
     drains: bool = False
     reboots: bool = False

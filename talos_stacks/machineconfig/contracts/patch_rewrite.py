@@ -249,8 +249,6 @@ class RewriteOptions:
 
 @dataclass
 class Rewrite:
-    """A rewritten patch."""
-
     template: str = ""
     """The new text, escaped as a template. It is empty if nothing is left."""
     is_changed: bool = False

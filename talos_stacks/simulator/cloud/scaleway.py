@@ -162,8 +162,6 @@ def _booted_from(volume_id: str, inventory: Inventory) -> str | None:
 
 @dataclass(frozen=True)
 class Gateway:
-    """A public gateway."""
-
     gateway_id: str
     address: str
     zone: str

@@ -18,8 +18,6 @@ class Scalar:
 
 @dataclass(frozen=True)
 class ListOf:
-    """A list of one type."""
-
     item: "Type"
 
 

@@ -26,8 +26,6 @@ class EtcdUnreachableError(EtcdError):
 
 @dataclass(frozen=True)
 class Member:
-    """One member of an etcd cluster."""
-
     id: int
     name: str
     peer_urls: tuple[str, ...]

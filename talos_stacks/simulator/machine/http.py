@@ -35,8 +35,6 @@ _REASONS = {
 
 @dataclass(frozen=True)
 class Response:
-    """An HTTP response."""
-
     status: int
     body: bytes = b""
     content_type: str = "application/json"

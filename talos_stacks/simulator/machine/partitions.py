@@ -62,8 +62,6 @@ class Partition:
 
 
 class Partitions:
-    """The partitions of all disks."""
-
     def __init__(self) -> None:
         self._all: list[Partition] = []
 

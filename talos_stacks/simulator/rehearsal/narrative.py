@@ -46,8 +46,6 @@ class Failure:
 
 @dataclass(frozen=True)
 class Outcome:
-    """The result of a rehearsal."""
-
     kind: Kind
     base: str = ""
     """What a change started from, such as "HEAD (1a2b3c4)" or "the running lab"."""

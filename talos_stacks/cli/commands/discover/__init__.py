@@ -95,8 +95,6 @@ def write_cluster(stack: StackFile, cluster: Mapping[str, Any]) -> bool:
 
 @dataclass(frozen=True, kw_only=True)
 class DiscoverOptions(Options):
-    """The options of `discover`."""
-
     targets: Sequence[str]
     write: bool
     boot: bool

@@ -62,8 +62,6 @@ _EPILOG = """examples:
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreOptions(Options):
-    """The options of `etcd restore`."""
-
     snapshot: str
     lost: Sequence[str]
     discard_current: bool

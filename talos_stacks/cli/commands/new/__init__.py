@@ -65,8 +65,6 @@ exit codes:
 
 @dataclass(frozen=True, kw_only=True)
 class NewOptions(Options):
-    """The options of `new`."""
-
     folder: Path | None
     source: str | None
     answers: Sequence[str]

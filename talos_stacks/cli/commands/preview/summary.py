@@ -104,8 +104,6 @@ _NO_ROLLOUT = "the program has no Cluster, so its configs are applied without a 
 
 @dataclass(frozen=True)
 class VersionChange:
-    """A change of the Talos or Kubernetes version."""
-
     old: str
     new: str
     machines: tuple[str, ...] = ()

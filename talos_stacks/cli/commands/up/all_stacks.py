@@ -35,8 +35,6 @@ from talos_stacks.project.environment import restore_environment
 
 @dataclass(frozen=True, kw_only=True)
 class UpOptions(Options):
-    """The options of `up`."""
-
     plans: Path | None
     refresh: bool
     stop_after: str | None

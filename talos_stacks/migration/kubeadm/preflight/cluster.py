@@ -29,8 +29,6 @@ _TEMPLATES = {
 
 @dataclass(frozen=True)
 class MigrationTarget:
-    """The target of the migration."""
-
     talos: Version
     now: datetime
     """The current time, with a time zone."""

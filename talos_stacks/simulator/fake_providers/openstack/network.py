@@ -38,8 +38,6 @@ def allocate_address(address: str, subnet: str, resource_id: str, inventory: Inv
 
 
 class Network(OpenStackResource):
-    """A network."""
-
     schema, kind = resource_schema(networking.Network), "network"
     replaced_by = frozenset({"availabilityZoneHints", "region", "tenantId", "transparentVlan", "valueSpecs"})
     cloud_defaults = MappingProxyType(
@@ -81,8 +79,6 @@ class Subnet(OpenStackResource):
 
 
 class Router(OpenStackResource):
-    """A router."""
-
     schema, kind = resource_schema(networking.Router), "router"
     references = (("externalNetworkId", "network"),)
     replaced_by = frozenset({"availabilityZoneHints", "distributed", "region", "tenantId", "valueSpecs"})

@@ -24,8 +24,6 @@ class SecGroup(OpenStackResource):
 
 
 class SecGroupRule(OpenStackResource):
-    """A rule of a security group."""
-
     schema, kind = resource_schema(networking.SecGroupRule), "security group rule"
     references = (("securityGroupId", "security group"), ("remoteGroupId", "security group"))
     weak_references = frozenset({"securityGroupId"})

@@ -68,8 +68,6 @@ def functions(cloud: Cloud) -> Mapping[str, Callable[[Properties], Properties]]:
 
 
 class ServerGroup(OpenStackResource):
-    """A server group."""
-
     schema, kind = resource_schema(compute.ServerGroup), "server group"
     replaced_by = frozenset(schema.inputs)
     cloud_defaults = MappingProxyType({"rules": {"maxServerPerHost": 0}})

@@ -77,8 +77,6 @@ class Image(OpenStackResource):
 
 
 class Volume(OpenStackResource):
-    """A volume."""
-
     schema, kind = resource_schema(blockstorage.Volume), "volume"
     references = (("imageId", "image"),)
     replaced_by = frozenset(

@@ -31,8 +31,6 @@ _API_FIELDS = {
 
 
 class Vpc(ScalewayResource):
-    """A VPC."""
-
     schema, kind = resource_schema(network.Vpc), "vpc"
     replaced_by = frozenset({"enableTransitivity", "projectId", "region"})
     constants = MappingProxyType({"enableCustomRoutesPropagation": True, "enableRouting": True})
@@ -142,8 +140,6 @@ def attach(address: str, network: str, resource_id: str, inventory: Inventory) -
 
 
 class PublicGateway(ScalewayResource):
-    """A public gateway."""
-
     schema, kind = resource_schema(network.PublicGateway), "public gateway"
     references = (("ipId", "public address"),)
     replaced_by = frozenset({"ipId", "projectId", "zone"})

@@ -31,8 +31,6 @@ _MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
 
 
 class PlacementGroup(ScalewayResource):
-    """A placement group."""
-
     schema, kind = resource_schema(instance.PlacementGroup), "placement group"
     replaced_by = frozenset({"projectId", "zone"})
     constants = MappingProxyType({"policyRespected": True})
@@ -349,8 +347,6 @@ def _hardware(resource_id: str, inventory: Inventory, address: str, nic: str) ->
 
 
 class Volume(ScalewayResource):
-    """A volume."""
-
     schema, kind = resource_schema(block.Volume), "volume"
     replaced_by = frozenset({"instanceVolumeId", "projectId", "zone"})
 
