@@ -12,12 +12,12 @@ from unittest.mock import Mock
 import pytest
 
 from talos_stacks.core.errors import CliError, OperationError, PulumiError
-from talos_stacks.engine import backend, lock_holders, recovery, state_store, statefiles, updates
+from talos_stacks.engine import backend, lock_holders, state_store, statefiles, updates
 from talos_stacks.engine.backend import explain_error
 from talos_stacks.engine.pending_operations import OrphanError, clean_up_operation
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.processes import User, current_user
-from talos_stacks.engine.recovery import run
+from talos_stacks.engine.recovery import recover, run
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.state_store import newest_backups
 from talos_stacks.platforms.scaleway import orphans
@@ -88,7 +88,7 @@ def test_backups_are_found_in_every_form_of_directory(stack, monkeypatch, url):
     monkeypatch.setenv("HOME", str(stack.folder / "ignored/by/pulumi"))
     write_backup(stack)
     with pytest.raises(PulumiError, match=r"Available backups: \S+ with 1 resource"):
-        recovery(PulumiStack(stack.executable, "organization/own/trial", stack.folder), force=False)
+        recover(PulumiStack(stack.executable, "organization/own/trial", stack.folder), force=False)
     assert (folder / ".pulumi/meta.yaml").exists(), "Pulumi uses the same folder"
 
 
@@ -103,14 +103,14 @@ def test_every_form_of_bucket_reaches_its_server_and_shows_its_error(stack, monk
     url = "s3://state/team" + query.format(os.environ["AWS_ENDPOINT_URL"].removeprefix("http://"))
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: url)
     with pytest.raises(PulumiError, match=r"cannot access the files in s3://state/team.*prefix=team.*NoSuchKey"):
-        recovery(stack, force=False)
+        recover(stack, force=False)
 
 
 def test_pulumi_cloud_is_not_asked_for_files(stack, monkeypatch):
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: os.environ["AWS_ENDPOINT_URL"])
     monkeypatch.setattr(state_store, "_store", Mock(side_effect=AssertionError))
     with pytest.raises(PulumiError, match="pulumi stack export --version VERSION"):
-        recovery(stack, force=False, restore="2026-12-01T00:00:00Z")
+        recover(stack, force=False, restore="2026-12-01T00:00:00Z")
 
 
 def test_lock_in_pulumi_cloud_needs_force(stack):
@@ -130,7 +130,7 @@ def test_recreated_stack_keeps_the_key_of_its_key_service(stack, monkeypatch):
         (stack.folder / STATE).unlink()
         write_backup(stack)
         monkeypatch.delenv("PULUMI_CONFIG_PASSPHRASE")
-        assert recovery(stack, force=False, restore="yes")[0].startswith("restored the state")
+        assert recover(stack, force=False, restore="yes")[0].startswith("restored the state")
         assert file.read_text() == text
 
 
@@ -142,10 +142,10 @@ def test_damaged_state_is_restored_only_when_its_lock_holder_is_dead(stack, monk
     lock = write_lock(stack)
     monkeypatch.setenv("CI", "true")
     with pytest.raises(PulumiError, match="cannot check whether that update is still running"):
-        recovery(stack, force=False, restore="yes")
+        recover(stack, force=False, restore="yes")
     assert lock.exists()
     monkeypatch.delenv("CI")
-    removed, restored = recovery(stack, force=False, restore="yes")
+    removed, restored = recover(stack, force=False, restore="yes")
     assert removed.startswith("lock removed") and restored.startswith("restored the state") and not lock.exists()
 
 
@@ -175,13 +175,13 @@ def test_duplicate_entry_is_removed_after_a_copy_once_no_update_runs(stack, monk
     write_lock(stack)
     monkeypatch.setenv("CI", "true")
     with pytest.raises(PulumiError, match="cannot check whether that update is still running"):
-        recovery(stack, force=False)
+        recover(stack, force=False)
     assert len(stack.deployment()["resources"]) == 4
 
-    removed, repaired = recovery(stack, force=True)
+    removed, repaired = recover(stack, force=True)
     assert removed.startswith("lock removed") and "the interrupted replacement of w-1" in repaired
     assert [entry["created"][14:16] for entry in stack.deployment()["resources"][1:]] == ["11", "12"]
-    assert recovery(stack, force=False) == []
+    assert recover(stack, force=False) == []
     copy = Path(repaired.rpartition(" is in ")[2])
     assert len(json.loads(copy.read_text())["deployment"]["resources"]) == 4 and copy.stat().st_mode & 0o777 == 0o600
 
@@ -199,15 +199,15 @@ def test_pulumi_keeps_a_creation_pending_while_it_checks_the_lock(stack, monkeyp
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: os.environ["AWS_ENDPOINT_URL"])
     monkeypatch.setattr(orphans, "delete_orphan", Mock(side_effect=[OperationError("status 500"), "deleted"]))
     with pytest.raises(OrphanError):
-        recovery(stack, force=False)
-    assert "  deleted" in recovery(stack, force=False) and not stack.deployment().get("pending_operations")
+        recover(stack, force=False)
+    assert "  deleted" in recover(stack, force=False) and not stack.deployment().get("pending_operations")
 
 
 def test_state_is_not_repaired_without_a_copy(stack):
     write_state(stack, release(12), release(3))
     (stack.folder / ".engine").write_text("")
     with pytest.raises(PulumiError, match="was not changed, because no copy of it can be written"):
-        recovery(stack, force=False)
+        recover(stack, force=False)
     assert len(stack.deployment()["resources"]) == 3
 
 
