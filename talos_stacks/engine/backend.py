@@ -47,10 +47,6 @@ REJECTED_S3_KEY = re.compile(r"\b(InvalidAccessKeyId|SignatureDoesNotMatch|Expir
 """Check this before ``CORRUPT_STATE``, because Pulumi can report it as a checkpoint that it failed to load."""
 S3_KEY_HINT = "replace AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or log in to AWS again"
 LOCKED = re.compile("currently locked by|another update is currently in progress", re.I)
-LOCK_ENTRY = re.compile(r"created by (?P<user>.+)@(?P<host>[^@]+) \(pid (?P<pid>\d+)\) at (?P<since>\S+)")
-"""One lock in Pulumi's error for a file or bucket backend."""
-LOCK_ENTRY_FORMAT = "created by {username}@{hostname} (pid {pid}) at {timestamp}"
-"""The text that ``LOCK_ENTRY`` matches, with the keys of a lock file as fields."""
 
 _PROMPTING_COMMANDS = ("preview", "up")
 """Pulumi commands that prompt the user before they report a missing stack."""

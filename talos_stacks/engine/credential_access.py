@@ -13,9 +13,9 @@ from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.core import tokens
 from talos_stacks.engine.credential_copies import own_providers
-from talos_stacks.platforms.openstack import checks as openstack_access
-from talos_stacks.platforms.proxmox import checks as proxmox_access
-from talos_stacks.platforms.scaleway import checks as scaleway_access
+from talos_stacks.platforms.openstack import access as openstack_access
+from talos_stacks.platforms.proxmox import access as proxmox_access
+from talos_stacks.platforms.scaleway import access as scaleway_access
 from talos_stacks.state import StateIndex, StateResource, reveal
 
 _WHOLE_LOGINS = (

@@ -11,11 +11,14 @@ from datetime import datetime
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.environment import is_pipeline
 from talos_stacks.core.errors import PulumiError
-from talos_stacks.engine.backend import LOCK_ENTRY, LOCK_ENTRY_FORMAT
 from talos_stacks.engine.processes import ProcessStart, command_line, current_user, owner_and_start_time, process_start
 from talos_stacks.engine.stack import PulumiStack, project_name
 from talos_stacks.engine.statefiles import SCHEME, StateFiles, can_read_locks
 
+LOCK_ENTRY = re.compile(r"created by (?P<user>.+)@(?P<host>[^@]+) \(pid (?P<pid>\d+)\) at (?P<since>\S+)")
+"""One lock in Pulumi's error for a file or bucket backend."""
+LOCK_ENTRY_FORMAT = "created by {username}@{hostname} (pid {pid}) at {timestamp}"
+"""The text that ``LOCK_ENTRY`` matches, with the keys of a lock file as fields."""
 _UNCHANGED = "nothing was changed"
 START_KEY = "processStart"
 """The key that commands add to Pulumi's lock format. Pulumi ignores it."""

@@ -1,13 +1,11 @@
-"""The rules for what a stack needs from OpenStack: a server's resources, and the permissions of the credential."""
+"""The rules for what a server needs from OpenStack, as functions of what `doctor` or the program has read there."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
-from talos_stacks.findings import Finding, join_names
+from talos_stacks.findings import Finding
 from talos_stacks.platforms.checks import choose_from
-from talos_stacks.platforms.clients import deployed_openstack_login, platform_client
-from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology import OpenStackNode, Topology
 from talos_stacks.topology.platforms.openstack.settings import MIN_DISK_GIB
 
@@ -63,25 +61,3 @@ def volume_usage(size: int) -> Counter[str]:
 def exceeds_quota(needed: int, limit: int, used: int) -> bool:
     """Return whether a quota is too small for what is added. A negative limit means unlimited."""
     return needed > 0 and 0 <= limit < used + needed
-
-
-async def probe_credential(
-    inputs: Mapping[str, Any], resources: Sequence[StateResource], state: StateIndex, *, must_delete: bool
-) -> str:
-    """Return what the credential of a provider lacks for its resources, as the rest of a sentence, or ""."""
-    login = deployed_openstack_login(inputs, inputs.get("password") or inputs.get("applicationCredentialSecret", ""))
-    if login is None:
-        return "has no authUrl in the state"
-    token = await platform_client(login, state).log_in()
-    owners = {item.outputs["tenantId"] for item in resources if item.outputs.get("tenantId")}
-    project = token["project"]["id"]
-    if owners and project not in owners:
-        return f"belongs to the project {project}, but the stack's resources are in {join_names(sorted(owners))}"
-    if not must_delete:
-        return ""
-    if {role["name"] for role in token["roles"]} == {"reader"}:
-        return "has only the role reader"
-    rules = token.get("application_credential", {}).get("access_rules")
-    if rules and not any(rule["service"] == "compute" and rule["method"] == "DELETE" for rule in rules):
-        return "has no access rule for deleting a server"
-    return ""

@@ -22,7 +22,7 @@ from talos_stacks.platforms.checks import (
 )
 from talos_stacks.platforms.clients import platform_client, proxmox_login
 from talos_stacks.platforms.proxmox import checks
-from talos_stacks.platforms.proxmox.checks import check_bridge_privilege, check_privileges
+from talos_stacks.platforms.proxmox.access import check_bridge_privilege, check_privileges
 from talos_stacks.state import StateIndex
 from talos_stacks.state.proxmox import DISK_TAG
 from talos_stacks.topology import ProxmoxNode, ProxmoxSettings, Topology

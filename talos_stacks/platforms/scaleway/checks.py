@@ -1,22 +1,11 @@
-"""The rules for what a stack needs from Scaleway: an Instance's type, and the permissions of the credential."""
+"""The rule for the type of an Instance, as a function of the offers that `doctor` or the program has read."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
-from http import HTTPStatus
-from typing import Any
 
-from talos_stacks.clients.scaleway import Client, ScalewayError, ServerType, server_types, shortages
-from talos_stacks.core import tokens
+from talos_stacks.clients.scaleway import Client, ServerType, server_types, shortages
 from talos_stacks.findings import Finding, Severity, did_you_mean
-from talos_stacks.platforms.clients import ScalewayLogin, platform_client
-from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.topology import ScalewayNode, Topology
-
-_PATHS = {
-    tokens.SCALEWAY_SERVER: "/instance/v1/zones/{}/servers/{}",
-    tokens.SCALEWAY_DATABASE: "/rdb/v1/regions/{}/instances/{}",
-    f"{tokens.SCALEWAY_NETWORK_PREFIX}privateNetwork:PrivateNetwork": "/vpc/v2/regions/{}/private-networks/{}",
-}
 
 
 @dataclass(frozen=True)
@@ -61,31 +50,3 @@ def check_type(
     elif node.type in offers.shortages:
         finding = Finding.at(path, node.type, f"is out of stock in {zone}", f"wait, or use another one from {others}")
         yield replace(finding, severity=shortage)
-
-
-async def probe_credential(
-    inputs: Mapping[str, Any], resources: Sequence[StateResource], state: StateIndex, *, must_delete: bool
-) -> str:
-    """Return what the credential of a provider lacks for its resources, as the rest of a sentence, or "".
-
-    A key needs IAM permissions to read its own policy, so this tries one resource of each product instead.
-    """
-    async with platform_client(ScalewayLogin(inputs["secretKey"])) as client:
-        try:
-            await client.get(f"/instance/v1/zones/{inputs['zone']}/servers?project={inputs['projectId']}")
-        except ScalewayError as error:
-            if error.status != HTTPStatus.FORBIDDEN:  # A foundation's key needs no access to Instances.
-                raise
-        untried = dict(_PATHS)
-        for item in (item for item in resources if item.type in untried):
-            path = untried[item.type].format(*str(item.id).split("/"))
-            try:
-                await client.get(path)
-                if must_delete and item.is_machine:
-                    await client.patch(path, {})  # This changes nothing, but needs the permission to write.
-            except ScalewayError as error:
-                if error.status not in (HTTPStatus.NOT_FOUND, HTTPStatus.BAD_REQUEST):
-                    raise
-            else:
-                del untried[item.type]
-    return ""

@@ -15,6 +15,7 @@ from talos_stacks.clients import kubernetes, talos
 from talos_stacks.clients.talos.machine_config import CONTROL_PLANE
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.plugin import refresh
+from talos_stacks.engine.plugin.resources.base import Call
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages, changed
 from talos_stacks.lifecycle.locks import request_pause
@@ -251,7 +252,12 @@ async def test_refresh_detects_drift_and_keeps_unreachable_nodes(cluster: Lab) -
         for item in upgrade.kubernetes.members
     ]
     inputs = {"version": upgrade.version, "nodes": nodes}
-    refreshed = await refresh.kubernetes(nodes, upgrade.kubernetes, upgrade.lab.credentials())
+    call = Call(upgrade.lab.credentials, lambda _: None)
+
+    async def read(target, stored=()):
+        return await refresh.kubernetes({**target.properties(), "outputs": {"nodes": stored}}, call)
+
+    refreshed = await read(upgrade.kubernetes)
     assert changed({**inputs, "nodes": refreshed}, inputs) == []
     other = KubernetesUpgrade(cluster)
     target = {
@@ -262,8 +268,6 @@ async def test_refresh_detects_drift_and_keeps_unreachable_nodes(cluster: Lab) -
     gone = KubernetesTarget(
         upgrade.version, (NodeImages(NodeRef("gone", f"{cluster.network}.99"), False, {"kubelet": "k:v1"}),), 3, True
     )
-    assert await refresh.kubernetes(
-        [{"node": "gone", "images": {"kubelet": "k:v1"}}], gone, upgrade.lab.credentials()
-    ) == [{"node": "gone", "images": {"kubelet": "k:v1"}}]
+    assert [node["images"] for node in await read(gone)] == [{"kubelet": "k:v1"}]
     stored = [{"node": "gone", "images": {"kubelet": "k:by-hand"}}]
-    assert await refresh.kubernetes([{"node": "gone"}], gone, upgrade.lab.credentials(), stored) == stored
+    assert [node["images"] for node in await read(gone, stored)] == [{"kubelet": "k:by-hand"}]
