@@ -3,7 +3,7 @@
 from talos_stacks.topology.platforms.proxmox import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
-from .changes import check_changes, disks, rewires
+from . import changes
 from .deployed import nodes_with_data_disks, replaced_nodes
 from .node import Node
 from .outage import find_outage
@@ -22,10 +22,10 @@ class Proxmox(PlatformModule):
     )
     reboots = PLATFORM.reboots
     starts_stopped_machines = moves_addresses = True
-    disks = staticmethod(disks)
-    rewires = staticmethod(rewires)
+    disks = staticmethod(changes.disks)
+    rewires = staticmethod(changes.rewires)
     environment = staticmethod(environment)
-    check_changes = staticmethod(check_changes)
+    check_changes = staticmethod(changes.check_changes)
     nodes_with_data_disks = staticmethod(nodes_with_data_disks)
     replaced_nodes = staticmethod(replaced_nodes)
     find_outage = staticmethod(find_outage)
