@@ -170,7 +170,7 @@ LABELED = {
 def test_no_node_gets_the_label_of_a_zone_that_it_is_not_in(first: Deployment, tmp_path: Path, form: str) -> None:
     applied = {"cp-2": "fr-par-2", "cp-3": "fr-par-1"}
     nodes = {name: AppliedConfig(name, "", LABELED[form].format(zone)) for name, zone in applied.items()}
-    state = replace(DeployedState.of(StateIndex(first.state.values())), nodes=nodes)
+    state = replace(DeployedState.of(StateIndex(()), platform=StateIndex(first.state.values())), nodes=nodes)
     plan = in_machine_zones(make_plan(cluster(), patches=tmp_path), state)
     texts = {name: "".join(patch.text for patch in patches) for name, patches in plan.patches.items()}
     labels = {name: [zone for zone in ZONES if zone in text] for name, text in texts.items()}
