@@ -10,11 +10,11 @@ from tests.careless.trial import Trial
 
 LEFT_OUT = {
     "It only reads, or writes no credentials and nothing that an update applies": (
-        *("check", "preview", "status", "doctor", "render", "explain", "diff", "draw", "cost", "schema"),
+        *("check", "preview", "status", "doctor", "render", "explain", "diff", "draw", "cost", "schema", "manual"),
         *("completion", "stacks", "comment", "approval", "etcd status", "etcd decrypt", "kubeadm preflight"),
     ),
     "It changes only the project's files, which reach a cluster through `up`": (
-        *("new", "discover", "raise-contract", "update", "manifests update", "take", "etcd key"),
+        *("new", "discover", "raise-contract", "update", "manifests update", "take", "etcd key", "setup"),
         *("import cluster", "import talosctl", "import talhelper", "import topf", "import tofu", "import pulumi"),
         *("kubeadm transcribe", "kubeadm import"),
     ),

@@ -15,23 +15,23 @@ EXCLUDED = {
 """The modules and folders that have no guard to break, each with the reason."""
 
 KINDS = {
-    "credentials": r"provider_credentials/|platforms/.*/access|new_credential|state/guards",
+    "credentials": r"engine/credential|platforms/.*/access|state/guards",
     "drains": r"drain|outage|reboot|kubernetes_node|machine_change|transforms/|talos_upgrade/run|kept_link",
     "erasures": (
-        r"eras|nodes/guards|delet|destroy|wipe|confirm|last_replicas"
+        r"eras|nodes/guards|destroy|wipe|confirm|longhorn"
         r"|invocation|stack_update|commands/(replace|reset)"
     ),
-    "flags": r"flags|update/checks|invocation|replace_targets|engine/selection",
+    "flags": r"flags|update/checks|invocation",
     "identity": r"identity|roster|trust|talos/guard|proxmox/guests|up/preparation",
     "kubeadm": r"kubeadm|rollout/migration|inputs/pki|running_cluster",
-    "locks": r"[/_]lock|recovery/recover",
-    "plans": r"saved_plan|state/guards|confirmed_inputs|approval|fingerprint",
+    "locks": r"[/_]lock|engine/recovery",
+    "plans": r"saved_plan|state/guards|confirmed_inputs|approval",
     "ports": r"engine/ports/|platforms/.*gateway|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
-    "resuming": r"(begun|failed|unfinished)_update|interrupted|leftover|nodes/guards|bootstrap\.|effect_gate|/steps",
-    "secrets": r"secret|mask|redaction|machine_config|start_guards|pulumi_run",
+    "resuming": r"(begun|failed|unfinished)_update|pending_operations|leftover|nodes/guards|bootstrap\.|effect_gate|/steps",
+    "secrets": r"secret|mask|redaction|machine_config|pulumi_run",
     "snapshots": r"snapshot|etcd_backup|etcd/restore|restore_checks",
-    "time-limit": r"time_limit|deadline|changes/operations",
+    "time-limit": r"time_limit|rollout/order|changes/operations",
 }
 """Shorthands for parts of the scope, as patterns that a path contains. A module does not need to match one."""
 

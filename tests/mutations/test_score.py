@@ -103,7 +103,7 @@ def test_every_exclusion_and_kind_names_something():
 def test_path_selects_a_module_or_a_whole_folder():
     assert modules_of(MODULE) == [MODULE]
     assert modules_of("talos_stacks/mask") == modules_of("talos_stacks/simulator") == []
-    assert "talos_stacks/lifecycle/workload/longhorn.py" in modules_of("talos_stacks/lifecycle/health")
+    assert "talos_stacks/lifecycle/workload/longhorn.py" in modules_of("talos_stacks/lifecycle")
 
 
 def test_record_serves_only_the_functions_that_it_has_watched(tmp_path, monkeypatch):

@@ -267,7 +267,7 @@ def test_commands_are_on_path_inside_the_lab(lab: Lab) -> None:
         result = lab(*arguments, PATH=os.defpath, SHELL=str(script))
         assert result.returncode == 0, result.stderr
         assert f"talos-stacks {VERSION}\n" in result.stdout
-        assert "\nusage: talos-stacks recover " in result.stdout
+        assert "\nUsage: talos-stacks recover " in result.stdout
 
 
 def test_run_returns_the_exit_code_of_the_command(lab: Lab) -> None:

@@ -197,7 +197,7 @@ def test_wheel_installs_with_pipx_and_uv(installer: list[str], tmp_path: Path) -
 
     run(*installer, str(wheel))
     program = str(programs / "talos-stacks")
-    assert "usage: talos-stacks" in run(program, "--help")
+    assert "Usage: talos-stacks" in run(program, "--help")
     run(program, "new", "mine", "--platform=bare-metal", *SET_OPTIONS)
     assert "no findings" in run(program, "check", "--project", "mine", "--without-secrets")
 
