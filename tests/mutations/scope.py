@@ -28,7 +28,7 @@ KINDS = {
     "plans": r"saved_plan|state/guards|confirmed_inputs|approval",
     "ports": r"engine/ports/|platforms/.*gateway|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
-    "resuming": r"(begun|failed|unfinished)_update|pending_operations|leftover|nodes/guards|bootstrap\.|effect_gate|/steps",
+    "resuming": r"(begun|failed|unfinished)_update|pending_op|leftover|nodes/guards|bootstrap\.|effect_gate|/steps",
     "secrets": r"secret|mask|redaction|machine_config|pulumi_run",
     "snapshots": r"snapshot|etcd_backup|etcd/restore|restore_checks",
     "time-limit": r"time_limit|rollout/order|changes/operations",
