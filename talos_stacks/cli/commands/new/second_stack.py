@@ -124,9 +124,11 @@ class _Form:
         for key, text in given.items():
             self.answers |= self._addresses_of(key, text) if key in _ROLE_LISTS else {parse_path(key): text}
         self.answers.pop(_NAME, None)
-        for key in self.answers:
-            if key[:1] == ("nodes",) and all(isinstance(part, int) for part in key[1:]):
-                raise CliError(f"--set {format_path(key)}: name one key of a node; add or remove nodes in the new file")
+        for path in self.answers:
+            if path[:1] == ("nodes",) and all(isinstance(part, int) for part in path[1:]):
+                raise CliError(
+                    f"--set {format_path(path)}: name one key of a node; add or remove nodes in the new file"
+                )
 
     def _is_derived(self, key: KeyPath, keys: Mapping[KeyPath, str]) -> bool:
         """Return whether a value follows an address that is asked for."""
