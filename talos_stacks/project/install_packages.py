@@ -71,7 +71,7 @@ def release_error(text: str) -> str:
     releases = [without_comment(entry) for entry in entries_in(text) if RELEASE.match(entry.lstrip())]
     if releases and all("@" in release or HASH_OPTION.search(release) for release in releases):
         return ""
-    return f"{REQUIREMENTS} has no line `talos-stacks @ URL`; to write it, run `talos-stacks update`"
+    return f"{REQUIREMENTS} has no line for talos-stacks with a URL; to write it, run `talos-stacks update`"
 
 
 def install(python: Path, requirements: Path, hashes: Path | None, folder: Path) -> int:

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.slow
 PREFIX = "talos-stacks lab run --stack prod --"
 WITHOUT_CLUSTER = re.compile(
     r"talos-stacks (--|COMMAND|VALUE|check|cost|draw|import(?! cluster)|kubeadm (preflight|transcribe)|lab|manifests"
-    r"|new|rehearse|render|update)"
+    r"|manual|new|rehearse|render|setup|update)"
 )
 """The commands that work on files or on labs."""
 WITHOUT_STACK = re.compile(r"talos-stacks (import|login|pulumi( help| login| new| plugin| stack (init|rm)| VALUE|$))")
