@@ -10,6 +10,7 @@ import pulumi
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
+from talos_stacks.clients.kubernetes.objects import list_items
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.findings import FindingsError
@@ -25,6 +26,8 @@ from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from ..changes.change import StackChange
 
 _SECRETS = "/api/v1/secrets"
+_PAGE_SIZE = 100
+_UNDECRYPTABLE = "unable to transform key"  # kube-apiserver's message for a wrong key or provider, and for none
 
 
 async def find_repairs(change: StackChange, credentials: Credentials) -> set[tuple[str, str]]:
@@ -71,11 +74,12 @@ async def _nodes_with_wrong_keys(change: StackChange, cluster: SourceCluster, cl
 
 
 async def _reads_secrets(client: Client) -> bool:
-    """Return whether an API server can decrypt all Secrets. Raises KubernetesError if it does not respond."""
+    """Return whether an API server can decrypt all Secrets. Raises KubernetesError for any other failure."""
     try:
-        await client.get(_SECRETS)
+        async for _ in list_items(client, _SECRETS, _PAGE_SIZE):
+            pass
     except KubernetesError as error:
-        if error.status is None:
+        if _UNDECRYPTABLE not in error.message:
             raise
         return False
     return True

@@ -23,6 +23,10 @@ pytestmark = pytest.mark.slow
 
 ISSUER = "https://kubernetes.default.svc.corp.test"
 NETWORK = {"podSubnets": ["10.203.0.0/16"], "serviceSubnets": ["10.202.0.0/16"], "dnsDomain": "corp.test"}
+UNDECRYPTABLE = (
+    'Internal error occurred: unable to transform key "/registry/secrets/default/s1": no matching prefix found'
+)
+"""What kube-apiserver 1.34.3 answers, with status 500, to a list of Secrets that has one with another key."""
 KEY = 'cluster: { aescbcEncryptionSecret: {{ secret("kubeadmKey") }} }'
 
 
@@ -45,7 +49,7 @@ def plan_of(tmp_path):
 
 
 def api_server():
-    server = MagicMock(get=AsyncMock())
+    server = MagicMock(get=AsyncMock(return_value={"items": []}))
     server.__aenter__.return_value = server
     server.__aexit__.return_value = False
     return server
@@ -98,19 +102,36 @@ async def test_only_the_change_to_the_setting_of_kubeadm_is_accepted(cluster, pl
 
 async def test_key_stays_until_the_secrets_that_kubeadm_cannot_read_are_deleted(cluster, plan_of):
     before, after = plan_of(encryption=None), plan_of()
-    cluster.kubeadm.get.side_effect = KubernetesError("master-3", 500, "unable to transform key")
+    cluster.kubeadm.get.side_effect = KubernetesError("master-3", 500, UNDECRYPTABLE)
     (error,) = await errors_of(before, after)
     assert "delete the Secrets that they cannot read" in error
     cluster.kubeadm.get.side_effect = None
     assert await errors_of(before, after) == []
 
 
-@pytest.mark.parametrize(("status", "is_accepted"), [(500, True), (None, False), (200, False)])
-async def test_node_gets_another_key_only_if_it_cannot_decrypt(cluster, plan_of, status, is_accepted):
+@pytest.mark.parametrize(
+    ("status", "message", "is_accepted"),
+    [
+        (500, UNDECRYPTABLE, True),
+        (500, "etcdserver: request timed out", False),
+        (403, "secrets is forbidden", False),
+        (429, "storage is (re)initializing", False),
+        (503, "the server is shutting down", False),
+        (None, "refused", False),
+        (200, "", False),
+    ],
+)
+async def test_node_gets_another_key_only_if_it_cannot_decrypt(cluster, plan_of, status, message, is_accepted):
     cluster.configuration["apiServer"] = {"extraArgs": arguments(encryption_provider_config="/etc/keys.yaml")}
     if status != 200:
-        cluster.talos.get.side_effect = KubernetesError("cp-1", status, "unable to transform key")
+        cluster.talos.get.side_effect = KubernetesError("cp-1", status, message)
     assert (await errors_of(plan_of(), plan_of(key=KEY)) == []) is is_accepted
+
+
+async def test_secret_on_a_later_page_keeps_the_key(cluster, plan_of):
+    first_page = {"items": [{}], "metadata": {"continue": "next"}}
+    cluster.kubeadm.get.side_effect = [first_page, KubernetesError("master-3", 500, UNDECRYPTABLE)]
+    assert await errors_of(plan_of(encryption=None), plan_of()) != []
 
 
 async def test_cluster_is_queried_only_for_a_rejected_change_and_silence_accepts_nothing(cluster, plan_of):
