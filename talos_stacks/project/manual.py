@@ -55,4 +55,9 @@ def _sections(text: str) -> Iterator[tuple[str, str]]:
     for number, heading in enumerate(headings, 1):
         following = (other.start() for other in headings[number:] if len(other["level"]) <= len(heading["level"]))
         section = text[heading.start() : next(following, len(text))]
-        yield re.sub(r"[^\w -]", "", heading["title"].lower()).replace(" ", "-"), section
+        yield anchor_of(heading["title"]), section
+
+
+def anchor_of(heading: str) -> str:
+    """Return the anchor that Git hosts give a heading."""
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")

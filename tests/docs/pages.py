@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from talos_stacks.project.manual import anchor_of
 from tests.checkout import ROOT
-from tools.docs.formatting import anchor
 
 _FENCE = re.compile(r"^( *)```(\w*)\n(.*?)^\1```$", re.MULTILINE | re.DOTALL)
 _TESTED_WITH = re.compile(r"<!-- tested with stack ([\w-]+) -->\n\n\Z")
@@ -79,4 +79,4 @@ def anchors(path: Path) -> Counter[str]:
     """Count the anchors of a page: those of its headings, and the explicit ones that keep an old link working."""
     text = _without_blocks(path)
     headings = re.findall(r"^#+ (.*)", text, re.MULTILINE)
-    return Counter([*map(anchor, headings), *_EXPLICIT_ANCHOR.findall(_CODE_SPAN.sub("", text))])
+    return Counter([*map(anchor_of, headings), *_EXPLICIT_ANCHOR.findall(_CODE_SPAN.sub("", text))])

@@ -3,6 +3,8 @@
 import re
 from collections.abc import Iterable, Sequence
 
+from talos_stacks.project.manual import anchor_of
+
 _CODE_SPAN = re.compile(r"(`+[^`]+`+)")
 _LOWERCASE_NAMES = ("containerd", "etcd", "kubeadm")
 _LITERAL = re.compile(
@@ -38,11 +40,6 @@ def code_block(language: str, text: str) -> str:
     return f"```{language}\n{text}\n```"
 
 
-def anchor(heading: str) -> str:
-    """Return the anchor that Git hosts give a heading."""
-    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
-
-
 def link_to(heading: str, text: str, page: str = "") -> str:
     """Return a link to a heading, by default on the same page."""
-    return f"[{text}]({page}#{anchor(heading)})"
+    return f"[{text}]({page}#{anchor_of(heading)})"
