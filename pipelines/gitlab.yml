@@ -13,7 +13,7 @@ variables:
       - STACK: ["--all"]
 
 .job:
-  image: python:3.13-trixie # includes git and make
+  image: python:3.15-trixie # includes git and make
   variables:
     GIT_DEPTH: 0
     TALOS_STACKS_GO_FALLBACK: "off" # run the official Pulumi and etcd

@@ -87,7 +87,7 @@ def test_old_pulumi_without_go_is_reported_with_a_fix(home: Path) -> None:
         ensure_tool(PULUMI, lambda _: None)
     assert str(caught.value) == (
         f"{other} is pulumi 3.100.0, but 3.274.1 or a newer 3.x release is required, its download is not possible"
-        " (TALOS_STACKS_DOWNLOADS is off), and Go is not available to build pulumi; install Go (1.26.6 or newer,"
+        " (TALOS_STACKS_DOWNLOADS is off), and Go is not available to build pulumi; install Go (1.27 or newer,"
         f" https://go.dev/dl), or a supported pulumi from https://github.com/pulumi/pulumi/releases/tag/v{PULUMI.version}"
     )
 

@@ -94,7 +94,7 @@ def _count_cores() -> int:
     return os.cpu_count() or 1
 
 
-GO_VERSION = "1.26.6"
+GO_VERSION = "1.27"
 """The oldest Go that builds every tool, so that users install it only once."""
 _COMPILER_FLAGS = "-gcflags=all=-dwarf=false"
 """Without debug information, the build is faster. All tools use the same flags, so they share compiled packages."""

@@ -1,7 +1,7 @@
 // Builds the linter for GitHub workflows. The version is the one below.
 module tools/actionlint
 
-go 1.25.0
+go 1.27
 
 tool github.com/rhysd/actionlint/cmd/actionlint
 

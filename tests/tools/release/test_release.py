@@ -29,7 +29,7 @@ DISK = "/dev/disk/by-path/pci-0000:00:17.0-ata-1"
 ANSWERS = {"controlplanes": "10.41.0.111", "network.vip": "10.41.0.5", "nodes.installDisk": DISK}
 SET_OPTIONS = [f"--set={key}={value}" for key, value in ANSWERS.items()]
 MANIFESTS = (
-    "/v2/library/python/manifests/3.13-trixie",
+    "/v2/library/python/manifests/3.15-trixie",
     f"/v2/pulumi/pulumi/manifests/{PULUMI.version}-nonroot",
     f"/v2/pulumi/pulumi-python-3.13/manifests/{PULUMI.version}",
 )

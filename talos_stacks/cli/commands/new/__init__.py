@@ -238,10 +238,10 @@ def _next_steps(folder: Path, name: str, topology: Topology, patch_secrets: Coll
     if all("\n" not in wrap(rows[command]) for command, purpose in steps.items() if purpose):
         yield from rows.values()
     else:  # The terminal is too narrow for two columns, and a wrapped command could not be pasted.
-        for command, purpose in steps.items():
+        for step, purpose in steps.items():
             if purpose:
                 yield f"  # {purpose}"
-            yield f"  {command}"
+            yield f"  {step}"
     if not topology.platform.port_forward_mode:
         networks = join_names(topology.network.nodes)
         yield f"`up` must run on a computer that can reach the nodes in {networks}."

@@ -1,7 +1,7 @@
 // Builds helm where PATH has none that fits. The version is the one below.
 module tools/helm
 
-go 1.26.0
+go 1.27
 
 tool helm.sh/helm/v4/cmd/helm
 

@@ -1,7 +1,7 @@
 // Builds pulumi where PATH has none that fits. The version is the one below.
 module tools/pulumi
 
-go 1.26.6
+go 1.27
 
 tool github.com/pulumi/pulumi/pkg/v3/cmd/pulumi
 

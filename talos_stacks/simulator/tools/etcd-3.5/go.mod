@@ -1,7 +1,7 @@
 // Builds the etcd of older kubeadm clusters; read by ../__init__.py. The version is the one below.
 module tools/etcd
 
-go 1.26.0
+go 1.27
 
 tool go.etcd.io/etcd/server/v3
 

@@ -1,7 +1,7 @@
 // Builds the etcd that the lab runs. The version is the one below.
 module tools/etcd
 
-go 1.25
+go 1.27
 
 tool go.etcd.io/etcd/server/v3
 

@@ -1,7 +1,7 @@
 // Builds the etcdutl with which a simulated machine restores a snapshot. The version is the one below.
 module tools/etcdutl
 
-go 1.25
+go 1.27
 
 tool go.etcd.io/etcd/etcdutl/v3
 

@@ -1,7 +1,7 @@
 // Builds the S3 service that boot images go through in the lab of a cloud. The version is the one below.
 module tools/versitygw
 
-go 1.25.0
+go 1.27
 
 tool github.com/versity/versitygw/cmd/versitygw
 

@@ -1,6 +1,6 @@
 module talos-stacks.test/oracle
 
-go 1.25.3
+go 1.27
 
 require (
 	github.com/siderolabs/talos/pkg/machinery v1.12.4

@@ -1,6 +1,6 @@
 module talos-stacks.test/oracle
 
-go 1.26.6
+go 1.27
 
 require (
 	github.com/siderolabs/talos/pkg/machinery v1.13.9

@@ -1,7 +1,7 @@
 // Builds talhelper for the tests of the import.
 module tools/talhelper
 
-go 1.26.5
+go 1.27
 
 tool github.com/budimanjojo/talhelper/v3
 
