@@ -34,7 +34,7 @@ $(BIN)/.locked: $(BIN)/.runtime requirements-dev.txt
 # grpcio-tools has a lock of its own, so that `make test` needs no compiler.
 $(BIN)/.protoc: $(BIN)/.locked requirements-proto.txt
 	@$(PREPARE_VENV)
-	@echo "==> grpcio-tools, as locked in requirements-proto.txt; from Python 3.15, pip builds it with a C++ compiler"
+	@echo "==> grpcio-tools, as locked in requirements-proto.txt; from Python 3.15, pip compiles it, which takes a quarter of an hour"
 	@$(PIP_INSTALL) --require-hashes -r requirements-proto.txt
 	@touch $@
 

@@ -68,8 +68,9 @@ def _decode_once(data: bytes) -> Iterator[bytes]:
             yield from (escape.sub(unescape, line) for line in set(data.splitlines()) if escape.search(line))
     for run in set(_BASE64.findall(data)):
         digits = b"".join(run.split())
+        standard = digits.replace(b"-", b"+").replace(b"_", b"/")
         for start in range(4):
-            yield base64.urlsafe_b64decode(digits[start:] + b"A" * ((start - len(digits)) % 4))
+            yield base64.b64decode(standard[start:] + b"A" * ((start - len(digits)) % 4))
         for number in _HEX.findall(digits):
             for start in range(2):
                 yield bytes.fromhex(number[start:].decode() + "0" * ((len(number) - start) % 2))

@@ -67,7 +67,7 @@ def with_inputs(change: CheckedChange, bundle: pulumi.Output[Bundle], finished: 
         return finished
 
     async def store() -> Mapping[str, Any]:
-        value = await pulumi.Output.from_input(finished).future()
+        value: Any = await pulumi.Output.from_input(finished).future()
         return {**(value or {}), _INPUTS: await _digest(bundle)}
 
     async def compare() -> Any:

@@ -1,7 +1,7 @@
 """Parse and format durations, byte sizes, IP addresses and URLs as Talos's Go libraries do."""
 
 import re
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from decimal import Decimal
 from fnmatch import fnmatchcase
 from functools import lru_cache
@@ -140,7 +140,7 @@ class Url:
     def merged(self, other: "Url") -> "Url":
         """Return a copy in which every part that ``other`` sets is overridden."""
         parts = {part.name: getattr(other, part.name) or getattr(self, part.name) for part in fields(self)}
-        return Url(**parts | {"force_query": other.force_query, "omit_host": other.omit_host})
+        return replace(Url(**parts), force_query=other.force_query, omit_host=other.omit_host)
 
 
 @lru_cache(maxsize=256)

@@ -106,7 +106,7 @@ def test_version_falls_back_to_go_build_info(home: Path) -> None:
 
 def test_missing_go_error_names_the_required_version(home: Path) -> None:
     with pytest.raises(
-        ToolError, match=r"etcd is not on PATH, .*, and Go is not available .*; install Go \(1\.26\.6 or newer, "
+        ToolError, match=r"etcd is not on PATH, .*, and Go is not available .*; install Go \(1\.27 or newer, "
     ):
         ensure_tool(ETCD)
 

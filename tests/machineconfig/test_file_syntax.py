@@ -29,6 +29,8 @@ def customization(content: str) -> str:
         (file(CRI, "[plugins]\nhunter2 = hunter2"), {}, f"{CRI} is not valid TOML: its line 2 cannot be parsed, so"),
         (file(CRI, "[hunter2]\n[hunter2]"), {}, "its line 2 repeats a table or key"),
         (file(CRI, "a = {\n b = 1 }"), {"versions": CONTRACT_1_13}, "containerd and the kubelet will not start"),
+        (file(CRI, "a = 1\nb = { c = 1, }"), {"versions": CONTRACT_1_13}, "its line 2 cannot be parsed"),
+        (file(CRI, 'a = "\\e"'), {"versions": CONTRACT_1_13}, "its line 1 cannot be parsed"),
         (customization('[plugins."a]'), {}, "its line 1 cannot be parsed"),
         (file("/etc/kubernetes/manifests/a", "a: [hunter2"), {}, "the kubelet will not run this pod"),
         (file("/var/a/b", "a: b: c") + READS % "tracing-config-file", FIELDS, "the API server will not start"),
@@ -38,6 +40,14 @@ def test_file_that_stops_its_reader_is_rejected_without_quoting_it(tmp_path, pat
     (error,) = findings_of(tmp_path, patch, **changes)
     assert error.startswith("error: ") and expected in error and error.endswith("[file-syntax]")
     assert "hunter2" not in error
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["a = { b = [\n1,\n] }", r"a = 'C:\etc'", r'a = "C:\\etc, }"', "a = 1 # {\nb = 2", 'a = { b = """\n"x"""" }'],
+)
+def test_older_toml_that_resembles_the_newer_is_accepted(tmp_path, text):
+    assert findings_of(tmp_path, file(CRI, text), versions=CONTRACT_1_13) == []
 
 
 @pytest.mark.parametrize(

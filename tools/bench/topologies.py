@@ -44,7 +44,8 @@ def cluster(nodes: int, lab: int = 0) -> dict[str, Any]:
 
 def single_node_cluster(number: int) -> dict[str, Any]:
     """Return one of several clusters that can share a lab. The first has the name of the lab's stack."""
-    topology = cluster(4) | {"name": STACK if number == 1 else f"{STACK}-{number}"}
+    topology = cluster(4)
+    topology["name"] = STACK if number == 1 else f"{STACK}-{number}"
     del topology["network"]["vip"]
     return topology | {"allowSchedulingOnControlPlanes": True, "nodes": [_node("controlplane", number)]}
 

@@ -136,7 +136,7 @@ async def serve(stack: PulumiStack, messages: IO[bytes], answers: IO[bytes]) -> 
     fields = await owner.read()
     if "purpose" not in fields:  # The owner was interrupted before it asked.
         return 0
-    request = PortRequest(**fields | {"purpose": Purpose(fields["purpose"])})
+    request = PortRequest(purpose=Purpose(fields.pop("purpose")), **fields)
     add_secrets([request.secret])
     try:
         await _keep(stack, request, owner)

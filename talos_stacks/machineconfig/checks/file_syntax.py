@@ -46,8 +46,8 @@ _FORMATS = {
 }
 _YAML_ARGUMENT = re.compile(r"(config|configuration|config-file|audit-policy-file|kubeConfigFile)$")
 _PEM_ARGUMENT = re.compile(r"(ca|cert|key)-?file$")
-_NEWER_TOML = re.compile(r"=\s*\{[^}]*\n|,\s*\}|\\[ex]")
-"""What only TOML 1.1 allows: line breaks and a last comma in an inline table, and two more escapes."""
+_TOML_STRING = r'"{3}(?:\\.|[^\\])*?"{3,5}|"(?:\\.|[^"\\])*"|' r"'{3}.*?'{3,5}|'[^']*'"
+_TOML_TOKEN = re.compile(_TOML_STRING + r"|#[^\n]*|,\s*\}|[][{}\n]", re.DOTALL)
 _INI_LINE = re.compile(r"\[[^\]]+\]\s*([#;].*)?|[^\[=][^=]*=.*|[\w.-]+")
 _UDEV_LINE = re.compile(r'(?:[A-Z_]+(?:\{[^}]*\})?\s*[=!+:-]?=\s*[ei]?"(?:\\.|[^"\\])*"[\s,]*)+')
 _Place = tuple[str, ...]
@@ -160,7 +160,7 @@ def _containerd_parts(final: FinalConfig) -> Iterator[_File]:
     ]
     parts += (("this content", *match) for match in final.all_at("content", kinds=("CRICustomizationConfig",)))
     for name, title, path, text in parts:
-        may_parse = reads_newer_toml(final.configuration.release) and _NEWER_TOML.search(text)
+        may_parse = reads_newer_toml(final.configuration.release) and _newer_toml_line(text)
         yield _File(name, "TOML", text, title, path, "" if may_parse else _NO_CRI, is_fatal=not may_parse)
 
 
@@ -211,7 +211,25 @@ def _toml_problem(text: str) -> str:
         return str(error)
     except ValueError:
         return "it has a number with too many digits"
-    return ""
+    return f"its line {number} cannot be parsed" if (number := _newer_toml_line(text)) else ""
+
+
+def _newer_toml_line(text: str) -> int | None:
+    """Return the first line that needs TOML 1.1, which tomllib accepts from Python 3.15.
+
+    That is a line break or a last comma in an inline table, or one of two new escapes.
+    """
+    brackets: list[str] = []
+    for match in _TOML_TOKEN.finditer(text):
+        part = match[0]
+        has_new_escape = part[0] == '"' and {"e", "x"} & set(re.findall(r"\\(.)", part))
+        if has_new_escape or part[0] == "," or (part == "\n" and brackets[-1:] == ["{"]):
+            return text.count("\n", 0, match.start()) + 1
+        if part in "[{":
+            brackets.append(part)
+        elif part in "]}":
+            del brackets[-1:]
+    return None
 
 
 def _yaml_problem(text: str) -> str:

@@ -91,7 +91,7 @@ class _Composer(_DeferredResolver, _Parser):  # type: ignore[misc]
     """Composes nodes with libyaml."""
 
 
-class _SlowComposer(_DeferredResolver, yaml.SafeLoader):
+class _SlowComposer(_DeferredResolver, yaml.SafeLoader):  # type: ignore[misc]
     """Composes nodes with PyYAML's parser, changed to read ``[::1]`` and the key in ``{1:, 2: 3}`` as plain scalars."""
 
     def check_value(self) -> bool:

@@ -117,9 +117,9 @@ def _encoded_bytes(text: str) -> Iterator[tuple[re.Match[str], bytes]]:
     for pattern in _BASE64_WORDS:  # a short value counts only without noise around it
         yield from ((run, base64.b64decode(_pad(run[0], 4, "A"))) for run in pattern.finditer(text))
     for run in _BASE64_LINES.finditer(text):
-        digits = "".join(run[0].split())
+        digits = "".join(run[0].split()).replace("-", "+").replace("_", "/")
         for skip in range(min(4, len(digits) - 3)):
-            yield run, base64.urlsafe_b64decode(_pad(digits[skip:], 4, "A"))
+            yield run, base64.b64decode(_pad(digits[skip:], 4, "A"))
 
 
 def _pad(digits: str, group: int, zero: str) -> str:

@@ -20,4 +20,5 @@ async def test_invalid_certificate_names_the_clock(days, problem):
             ClientPool(cluster.credentials, ports=Ports(talos=port), call_timeout=10, attempts=1) as pool,
         ):
             report = await query_node(pool, NodeRef("cp1", "127.7.0.1"))
-    assert f"certificate {problem}; compare the node's clock with the local clock" in report.unknown
+    error, _, hint = report.unknown.partition("; ")  # Newer releases of OpenSSL add words to the error.
+    assert f"certificate {problem}" in error and hint == "compare the node's clock with the local clock"

@@ -3,6 +3,7 @@
 import asyncio
 import json
 import re
+import ssl
 import urllib.error
 import urllib.request
 from datetime import timedelta
@@ -149,8 +150,8 @@ class Schematic(Resource):
         url = f"{self._factory_url}/schematics"
         request = urllib.request.Request(url, data=copy.encode(), method="POST")  # noqa: S310 - checked at Configure
         try:
-            # The default SSL context honors SSL_CERT_FILE, like the real plugin.
-            with urllib.request.urlopen(request, timeout=_TIMEOUT) as response:  # noqa: S310
+            context = ssl.create_default_context()  # It honors SSL_CERT_FILE, like the real plugin.
+            with urllib.request.urlopen(request, timeout=_TIMEOUT, context=context) as response:  # noqa: S310
                 resource_id = json.load(response)["id"]
         except urllib.error.HTTPError as error:
             body = error.read(500).decode("utf-8", "replace").strip()
