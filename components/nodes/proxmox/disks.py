@@ -17,8 +17,6 @@ from talos_stacks.core import tokens
 from talos_stacks.findings import Path
 from talos_stacks.state import Resource, StateIndex
 from talos_stacks.state.proxmox import DISK_TAG
-from talos_stacks.state.proxmox import has_disk_tags as has_disk_tags
-from talos_stacks.state.proxmox import owned_disks as owned_disks
 from talos_stacks.topology.platforms.proxmox.settings import CacheMode
 
 from .observations import POLL_INTERVAL

@@ -10,7 +10,7 @@ from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names, plural
 from talos_stacks.machinery.go_formats import parse_go_duration
-from talos_stacks.state.differences import Group as Group
+from talos_stacks.state.differences import Group
 
 if TYPE_CHECKING:
     from talos_stacks.topology import Node, Topology  # slow to import, and the provider does not need it
