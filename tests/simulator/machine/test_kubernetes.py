@@ -263,7 +263,7 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
     await wait_for_disruption_budgets([machine], planes, credentials, WaitOptions(report=upgrade.messages.append))
     assert "although their pods are healthy: default/held-w2" in upgrade.messages[-1]
     with pytest.raises(
-        OperationError, match=r"w2: drain timed out after .*held-w2: Cannot evict .*relax the PodDisruptionBudget"
+        OperationError, match=r"w2: drain timed out after .*held-w2-0: Cannot evict .*relax the PodDisruptionBudget"
     ):
         await upgrade.run()
     assert not upgrade.count("installed")

@@ -35,7 +35,7 @@ _APPLY = "application/apply-patch+yaml"
 _OK, _CREATED, _NOT_FOUND = 200, 201, 404
 
 _FAULT = "budget-at-zero"
-_PODS = "/api/v1/namespaces/default/pods"
+_STATEFUL_SETS = "/apis/apps/v1/namespaces/default/statefulsets"  # A drain rejects a pod without a controller.
 _BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 _EXISTS, _GONE = (201, 409), (200, 404)
 
@@ -168,18 +168,17 @@ async def _create_blocking_pdb(machine: MachineView, control_plane: ControlPlane
         return False
     metadata = {"name": name, "labels": {"app": name}}
     container = {"name": "held", "image": "registry.example.internal/held:1"}
-    budget = {"minAvailable": 1, "selector": {"matchLabels": {"app": name}}}
-    responses = (
-        await control_plane.call(_BUDGETS, "POST", {"metadata": {"name": name}, "spec": budget}),
-        await control_plane.call(
-            _PODS, "POST", {"metadata": metadata, "spec": {"nodeName": session.hostname, "containers": [container]}}
-        ),
-    )
+    pod = {"metadata": metadata, "spec": {"nodeName": session.hostname, "containers": [container]}}
+    selector = {"selector": {"matchLabels": {"app": name}}}
+    responses = [
+        await control_plane.call(path, "POST", {"metadata": metadata, "spec": selector | spec})
+        for path, spec in ((_BUDGETS, {"minAvailable": 1}), (_STATEFUL_SETS, {"template": pod}))
+    ]
     return all(response and response.status in _EXISTS for response in responses)
 
 
 async def _delete_blocking_pdb(machine: MachineView, control_plane: ControlPlaneProcesses) -> bool:
-    responses = [await control_plane.call(f"{path}/{_name(machine)}", "DELETE") for path in (_BUDGETS, _PODS)]
+    responses = [await control_plane.call(f"{path}/{_name(machine)}", "DELETE") for path in (_BUDGETS, _STATEFUL_SETS)]
     return all(response and response.status in _GONE for response in responses)
 
 
