@@ -176,8 +176,9 @@ def _finding(change: StackChange, item: Breakage) -> Finding:
     hint = f"undo the change, or waive it for one update ({_MANUAL})"
     if item.user_volume and node.name in change.observed.silent_nodes:
         hint = f"if this is a revert, make {node.name} reachable, so that it can confirm that; or {hint}"
-    if field.setting == DNS_DOMAIN:
-        message = f"is not the domain of this cluster ({field.old or _DEFAULT_DOMAIN}): {field.consequence}"
+    if field.setting == DNS_DOMAIN and (field.new or _DEFAULT_DOMAIN) == change.topology.network.dns_domain:
+        old = f" ({_DEFAULT_DOMAIN})" if field.old in (None, _DEFAULT_DOMAIN) else ""  # Another may be a secret.
+        message = f"is not the domain of this cluster{old}: {field.consequence}"
         finding = Finding.at(("network", "dnsDomain"), field.new or _DEFAULT_DOMAIN, message, hint)
     else:
         finding = item.final.finding(str(field), hint, title=field.location.title, path=field.location.keys)
