@@ -1,8 +1,10 @@
 """Read the LAB_* environment variables. An unknown value is an error, so that a typo never selects the default."""
 
 import contextlib
+import errno
 import math
 import os
+from contextlib import suppress
 from pathlib import Path
 
 from talos_stacks.project import find_project
@@ -69,11 +71,13 @@ def home(project: Path | None = None) -> Path:
     """Return the folder that contains all labs of a project. Raises LabError for an unusable LAB_HOME."""
     text = os.environ.get(HOME) or str((project or find_project()) / ".lab")
     try:
+        with suppress(FileNotFoundError, NotADirectoryError):
+            Path(text).stat()  # From Python 3.14, neither `resolve` nor `exists` raises for a loop or a long name.
         folder = Path(text).resolve()
         ancestor = next(path for path in (folder, *folder.parents) if path.exists())
         reason = "" if ancestor.is_dir() else f"{ancestor} is a file"
-    except (OSError, RuntimeError) as error:  # RuntimeError is a symlink loop
-        reason = getattr(error, "strerror", None) or "it is a symlink loop"
+    except OSError as error:
+        reason = "it is a symlink loop" if error.errno == errno.ELOOP else str(error.strerror)
     if not reason and os.pathsep in text:
         reason = f"a folder on PATH cannot contain {os.pathsep!r}"
     if reason:

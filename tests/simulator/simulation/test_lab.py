@@ -90,7 +90,7 @@ def test_lab_stopped_during_up_is_reported(lab: Lab) -> None:
     marker = lab.project / "begun"
     (lab.project / "__main__.py").write_text(f"import time\nopen({str(marker)!r}, 'w')\ntime.sleep(1000)\n")
     with ThreadPoolExecutor() as executor:
-        up = executor.submit(lab, "up", "trial")
+        up = executor.submit(lab, "rehearse", "trial")
         eventually(marker.exists, what="the program to start")
         assert lab("down", "trial").returncode == 0
         result = up.result()
@@ -122,7 +122,7 @@ def test_non_loopback_addresses_require_a_namespace(lab: Lab) -> None:
     result = lab("start", "trial", LAB_NETWORK="loopback")
     assert result.returncode == 1
     assert result.stderr.startswith(
-        "Pulumi.trial.yaml uses addresses outside 127.0.0.0/8 (192.168.7.11, 192.168.7.21 and 192.168.7.5), "
+        "error: Pulumi.trial.yaml uses addresses outside 127.0.0.0/8 (192.168.7.11, 192.168.7.21 and 192.168.7.5), "
         "which need an isolated network, but "
     )
     assert not lab.run().folder.exists()
@@ -134,8 +134,8 @@ def test_ports_in_use_are_reported_before_anything_starts(lab: Lab) -> None:
         result = lab("start", "trial", LAB_NETWORK="loopback")
     assert result.returncode == 1
     assert result.stderr == (
-        "the lab for stack trial cannot listen on 127.0.77.11:50000 and 127.0.77.5:6443: address in use. If a lab of"
-        " another checkout is running, run `talos-stacks lab down` there;"
+        "error: the lab for stack trial cannot listen on 127.0.77.11:50000 and 127.0.77.5:6443: address in use."
+        " If a lab of another checkout is running, run `talos-stacks lab down` there;"
         " otherwise stop the process that uses the port\n"
     )
     assert not lab.run().folder.exists()
@@ -276,7 +276,7 @@ def test_run_returns_the_exit_code_of_the_command(lab: Lab) -> None:
     assert lab("run", "trial").returncode == 1
 
 
-@pytest.mark.parametrize("name", ["..", "../project", "a/b", ".engine"])
+@pytest.mark.parametrize("name", ["..", "../project", "a/b/..", ".engine"])
 def test_down_rejects_an_invalid_stack_name(lab: Lab, name: str) -> None:
     result = lab("down", name)
     assert result.returncode == 1
@@ -339,8 +339,8 @@ def test_unusable_lab_home_is_rejected(lab: Lab, tmp_path: Path) -> None:
         (tmp_path / "a:b", "a folder on PATH cannot contain ':'"),
         (tmp_path / ("a" * 300), "File name too long"),
     ]:
-        error = f"LAB_HOME is '{home}': {reason}; set it to a folder, or unset it to use .lab/ in the project\n"
-        for command in (["up", "trial"], ["status"], ["down"]):
+        error = f"error: LAB_HOME is '{home}': {reason}; set it to a folder, or unset it to use .lab/ in the project\n"
+        for command in (["rehearse", "trial"], ["status"], ["down"]):
             result = lab(*command, LAB_HOME=str(home))
             assert (result.returncode, result.stdout, result.stderr) == (1, "", error)
 
@@ -355,9 +355,9 @@ def test_unusable_lab_home_is_rejected(lab: Lab, tmp_path: Path) -> None:
     ],
 )
 def test_invalid_variable_value_is_rejected(lab: Lab, variable: str, value: str, message: str) -> None:
-    for command in ("start", "up"):
+    for command in ("start", "rehearse"):
         result = lab(command, "trial", **{variable: value})
-        assert (result.returncode, result.stderr) == (1, f"{variable} is {value!r}; {message}\n")
+        assert (result.returncode, result.stderr) == (1, f"error: {variable} is {value!r}; {message}\n")
     assert not lab.home.exists()
 
 
@@ -384,7 +384,7 @@ def test_all_findings_are_reported_before_anything_starts(lab: Lab) -> None:
     )
     assert result.stdout == checked.stdout
     assert "nodes[1].role" in checked.stdout and "network.interfaces" in checked.stdout
-    assert result.stderr == "nothing was started\n"
+    assert result.stderr == f"{checked.stderr}error: nothing was started\n"
     assert not lab.home.exists()
 
 
