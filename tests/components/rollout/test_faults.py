@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from itertools import groupby
 from unittest.mock import AsyncMock
 
 import pulumi
@@ -19,7 +20,7 @@ from talos_stacks.lifecycle.node.task_inputs import outage_fields
 from talos_stacks.lifecycle.rollout.order import Deadline
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.lifecycle.workload.spec import SKIP
-from tests.components.rollout.paths import PATHS, TAKE_A_NODE_DOWN, WRITE_A_CONFIG, Cluster, Update
+from tests.components.rollout.paths import CHANGES, PATHS, TAKE_A_NODE_DOWN, WRITE_A_CONFIG, Cluster, Update
 from tests.documents import document
 from tests.simulator.machine.devices import volume, volume_status
 from tests.simulator.machine.lab import cancel_when, etcd, running, until
@@ -89,7 +90,11 @@ FAULTS = {
     "known failure": Fault(fail_volume_on_other_worker, WRITE_A_CONFIG, "w1 was not changed, because .* fails on w2"),
     "control plane down": Fault(power_off_control_plane, tuple(PATHS), "cp[23]"),
     "worker down": Fault(power_off_worker, tuple(PATHS), r"(?s)w2 .*hold: true"),
-    "unverified node": Fault(cut_off_changed_worker, tuple(PATHS), r"(?s)the kubelet of w2 .*revert that node's last"),
+    "unverified node": Fault(
+        cut_off_changed_worker,
+        tuple(path for path in PATHS if path != "shared drain"),  # That update also has a config for w2.
+        r"(?s)the kubelet of w2 .*revert that node's last",
+    ),
     "image drift": Fault(upgrade_kubelet_by_hand, WRITE_A_CONFIG, "runs a different image of kubelet"),
     "health check": Fault(add_failing_health_check, TAKE_A_NODE_DOWN, "Missing"),
 }
@@ -156,6 +161,16 @@ async def test_fault_stops_the_path_before_it_changes_the_node(cluster, fault, p
         assert "UserVolumeConfig" not in cluster.lab.named("w1").disk.configuration
     else:
         assert cluster.changes_of("w1") == []
+
+
+@pytest.mark.exhaustive
+async def test_unverified_node_is_repaired_before_the_shared_drain_of_another(cluster):
+    cluster.path = "shared drain"
+    await cut_off_changed_worker(cluster)
+    cluster.start_watching()
+    await PATHS[cluster.path](cluster, "w1")
+    assert [machine for machine, _ in groupby(machine for machine, _ in cluster.events(*CHANGES))] == ["w2", "w1"]
+    assert cluster.lab.named("w2").session.can_send_to(f"{cluster.lab.network}.11")
 
 
 @pytest.mark.parametrize("path", [case(path, in_every_run=path == "config that reboots") for path in PATHS])
