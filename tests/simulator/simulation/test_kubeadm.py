@@ -88,6 +88,6 @@ def test_kubeadm_cluster_survives_node_loss_and_accepts_talos_node(lab: Lab) -> 
     assert lab("power", "trial", "kubeadm-w-1", "off").returncode == 0
     assert machines(lab)[-2:] == ["cp-1", "w-1"]
     power_on = lab("power", "trial", "kubeadm-w-1", "on")
-    assert power_on.stderr == "cannot power on kubeadm-w-1: w-1 now has its address 192.168.7.21\n"
+    assert power_on.stderr == "error: cannot power on kubeadm-w-1: w-1 now has its address 192.168.7.21\n"
     status = lab("status", "trial")
     assert status.returncode == 0, status.stdout
