@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Self
 
-from talos_stacks import findings
+from talos_stacks import findings, topology
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.findings import Finding, secret_placeholder
@@ -139,6 +139,13 @@ def read(name: str, folder: Path) -> StackFile:
         parsed.emptied,
         is_own_program,
     )
+
+
+def read_topology(stack: StackFile) -> "topology.Topology":
+    try:
+        return topology.load(stack.cluster, stack=stack.name)
+    except topology.TopologyError as error:
+        raise CliError("\n".join([stack.format_findings(error.findings), *stack.program_hints])) from None
 
 
 def has_encrypted_values(stack: StackFile) -> bool:

@@ -8,8 +8,7 @@ from typing import Any, Protocol
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, selected_stacks
 from talos_stacks.core.console.terminal import format_table, print_json, print_result
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_file import StackFile, read_topology
 from talos_stacks.engine.workspace.foundations import read_foundation
 from talos_stacks.platforms.bill import Bill, Part, PriceList
 from talos_stacks.platforms.scaleway import cost as scaleway_cost
@@ -60,7 +59,7 @@ def _build_bill(stack: StackFile) -> Bill:
     foundation_parts = tuple(scaleway_cost.foundation_parts(foundation)) if foundation else ()
     if foundation and not stack.has_cluster:
         return Bill("scaleway", foundation.zone, foundation_parts, PriceList.of("scaleway", foundation.zone))
-    topology = load_topology(stack)
+    topology = read_topology(stack)
     kind = topology.platform.kind
     if kind not in PLATFORMS:
         return Bill(kind, "", (), None)

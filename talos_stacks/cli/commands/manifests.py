@@ -9,7 +9,7 @@ from talos_stacks.cli.usage import Group
 from talos_stacks.core.console.terminal import print_progress, print_result, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import replace_file
-from talos_stacks.engine.cluster.context import load_topology
+from talos_stacks.engine.stack_file import read_topology
 from talos_stacks.engine.tools import HELM, ensure_tool
 from talos_stacks.engine.workspace.charts import Charts
 from talos_stacks.machineconfig.helm.rendering import Helm
@@ -34,7 +34,7 @@ _UPDATE_EPILOG = """examples:
 def update(options: Options) -> int:
     """Render missing and outdated charts, and delete the files of charts that were removed."""
     folder = resolve_project(options)
-    stacks = [Charts(file, load_topology(file)) for file in selected_stacks(options)]
+    stacks = [Charts(file, read_topology(file)) for file in selected_stacks(options)]
     outdated = {stack: names for stack in stacks if (names := stack.outdated())}
     texts: dict[Path, str] = {}
     if outdated:

@@ -17,7 +17,7 @@ from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine import stack_state
 from talos_stacks.engine.cluster import running_configs
 from talos_stacks.engine.cluster.node_ports import reaching_nodes
-from talos_stacks.engine.stack_file import StackFile
+from talos_stacks.engine.stack_file import StackFile, read_topology
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.identity import find_proven, find_wrong_machines
 from talos_stacks.lifecycle.health.polling import WaitOptions
@@ -30,7 +30,7 @@ from talos_stacks.project.release import describe_newer_state
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.kept_settings import with_machine_zones
 from talos_stacks.state.roster import desired_roster, recorded_roster
-from talos_stacks.topology import Node, Topology, TopologyError, load
+from talos_stacks.topology import Node, Topology
 
 T = TypeVar("T")
 
@@ -240,10 +240,7 @@ def accepted_credentials(nodes: Sequence[Node], deployed: DeployedState) -> Cred
 
 def load_topology(stack: StackFile) -> Topology:
     """Load a stack's topology and activate its address mapping. Raises CliError with all validation errors."""
-    try:
-        topology = load(stack.cluster, stack=stack.name)
-    except TopologyError as error:
-        raise CliError("\n".join([stack.format_findings(error.findings), *stack.program_hints])) from None
+    topology = read_topology(stack)
     use_routes(topology)
     return topology
 
