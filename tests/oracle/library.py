@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any, TypeAlias
+from unittest.mock import patch
 
 import pytest
 
@@ -24,6 +25,9 @@ RELEASES = tuple(sorted(path.name for path in (FOLDER / "releases").iterdir()))
 COMPARED_RELEASES = tuple(str(library).removeprefix("v") for library in LIBRARIES.values())
 """The releases to compare with. All of them parse and validate configs, and the newest two also generate them."""
 
+EXPERIMENT = "nojsonv2"
+"""These releases of Talos are built with Go 1.26 or older, whose encoding/json rejects more maps than that of 1.27."""
+
 Request: TypeAlias = dict[str, Any]
 Response: TypeAlias = dict[str, Any]
 
@@ -33,7 +37,7 @@ def program(release: str) -> Path:
     """Return the wrapper program for a release, building it if needed. Raises ToolError if it cannot be built."""
     pins = FOLDER / "releases" / release
     sources = [*sorted((FOLDER / "talos").glob("*.go")), pins / "go.mod", pins / "go.sum"]
-    digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()
+    digest = hashlib.sha256(EXPERIMENT.encode().join(path.read_bytes() for path in sources)).hexdigest()
     home = built_programs() / f"talos-library-{release}-{digest[:8]}"
     binary = home / "talos-library"
     if not binary.exists():
@@ -44,7 +48,8 @@ def program(release: str) -> Path:
         plan = BuildPlan(
             source, ".", binary, "", "a minute", f"the wrapper for Talos's library {release} is not built yet"
         )
-        build_program(plan, lambda line: print(line, file=sys.stderr))  # noqa: T201
+        with patch.dict(os.environ, GOEXPERIMENT=EXPERIMENT):
+            build_program(plan, lambda line: print(line, file=sys.stderr))  # noqa: T201
     return binary
 
 
