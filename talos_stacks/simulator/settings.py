@@ -4,7 +4,6 @@ import contextlib
 import errno
 import math
 import os
-from contextlib import suppress
 from pathlib import Path
 
 from talos_stacks.project import find_project
@@ -71,7 +70,7 @@ def home(project: Path | None = None) -> Path:
     """Return the folder that contains all labs of a project. Raises LabError for an unusable LAB_HOME."""
     text = os.environ.get(HOME) or str((project or find_project()) / ".lab")
     try:
-        with suppress(FileNotFoundError, NotADirectoryError):
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError):
             Path(text).stat()  # From Python 3.14, neither `resolve` nor `exists` raises for a loop or a long name.
         folder = Path(text).resolve()
         ancestor = next(path for path in (folder, *folder.parents) if path.exists())
