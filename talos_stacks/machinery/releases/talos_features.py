@@ -1,6 +1,6 @@
 """Named differences between Talos versions. Other modules ask these predicates, and never compare with a version.
 
-Covers Talos 1.10 to 1.14. A predicate takes a contract, a version or a release. The simulator has its own table.
+Covers Talos 1.10 to 1.15. A predicate takes a contract, a version or a release. The simulator has its own table.
 """
 
 from dataclasses import dataclass
@@ -44,6 +44,10 @@ uses_uki_cmdline = Since(12)
 omits_empty_network = Since(13)
 uses_documents = Since(14)
 """Most settings are documents rather than fields of ``machine`` or ``cluster``. From this release on, they can be."""
+uses_etcd_documents = Since(15)
+"""``cluster.etcd`` is an EtcdCAConfig and an EtcdMemberConfig. From this release on, it can be."""
+uses_p384_keys = Since(15)
+"""Generated ECDSA keys are on the curve P-384 rather than P-256."""
 
 # What a node does.
 adds_endpoint_san = Since(12)
@@ -73,8 +77,12 @@ reads_newer_toml = Since(14)
 """The TOML parser for containerd's config may accept TOML 1.1."""
 registers_worker_taints = Since(14)
 """A worker registers with the taints in its config."""
+reports_etcd_membership = Since(15)
+"""A node reports whether it is a member of etcd."""
 restarts_containerd_for_credentials = Since(14)
 """Source: controllers/cri/service.go."""
+restarts_etcd_to_apply = Since(15)
+"""A change of etcd's settings restarts etcd at once, rather than at the next reboot."""
 sets_node_cidr_masks = Since(14)
 """kube-controller-manager gets the node CIDR mask size of each IP family, whatever the contract."""
 
