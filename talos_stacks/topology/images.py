@@ -2,15 +2,15 @@
 
 The Image Factory reports an unknown extension or overlay only when the image is downloaded, in the middle of an update.
 These lists catch it earlier. They come from the build lists of siderolabs/extensions and siderolabs/overlays, for
-Talos 1.10 to 1.14 (the overlays from its pre-release), and from release notes, which may not name all extensions of
-1.15. Add new extensions and boards here as they are published. An unknown board is only a warning, because a private
-Image Factory can have others.
+Talos 1.10 to 1.15. Patch releases add extensions and boards, and a private Image Factory can have others, so a name
+that is missing here is only a warning. The exception is an extension that looks like a misspelling.
 """
 
 from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field
 
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.types import Flag, Integer, Text, matching, typed, with_pattern
 
@@ -48,7 +48,7 @@ else:
 
 
 _EXTENSIONS_SINCE = {
-    10: """
+    (10, 0): """
         amazon-ena amd-ucode amdgpu binfmt-misc bnx2-bnx2x btrfs chelsio-drivers chelsio-firmware cloudflared crun ctr
         drbd dvb-cx23885 ecr-credential-provider fuse3 gasket-driver glibc gvisor gvisor-debug hello-world-service i915
         intel-ice-firmware intel-ucode iscsi-tools kata-containers lldpd mdadm mei metal-agent nebula nfsd
@@ -57,24 +57,34 @@ _EXTENSIONS_SINCE = {
         nvidia-open-gpu-kernel-modules-lts nvidia-open-gpu-kernel-modules-production nvme-cli panfrost
         qemu-guest-agent qlogic-firmware realtek-firmware revpi-firmware spin stargz-snapshotter tailscale thunderbolt
         uinput usb-modem-drivers util-linux-tools v4l-uvc-drivers vc4 vmtoolsd-guest-agent wasmedge xdma-driver
-        xen-guest-agent youki zerotier zfs
+        xen-guest-agent zerotier zfs
     """,
-    11: "dvb-m88ds3103 hailort newt nfsrahead tenstorrent",
-    12: """
-        bird2 gpio-pinctrl mellanox-mstflint multipath-tools netbird nfs-utils nvidia-gdrdrv-device soci-snapshotter
+    (10, 1): "youki",
+    (11, 0): "dvb-m88ds3103 hailort newt nfsrahead tenstorrent",
+    (12, 0): """
+        bird2 mellanox-mstflint multipath-tools netbird nfs-utils nvidia-gdrdrv-device soci-snapshotter
         trident-iscsi-tools usb-audio-drivers xe
     """,
-    13: "intel-npu joydev px-fuse rockchip-rknn uhid",
-    14: "cachefilesd harbor-credential-provider hyperv-guest-agent kata-containers-nvidia-gpu-snp kata-containers-snp",
-    15: """
-        erofs nvidia-container-toolkit-new-feature nvidia-fabricmanager-new-feature
-        nvidia-open-gpu-kernel-modules-new-feature
+    (12, 2): "gpio-pinctrl",
+    (13, 0): "intel-npu joydev px-fuse rockchip-rknn uhid",
+    (14, 0): """
+        cachefilesd harbor-credential-provider hyperv-guest-agent kata-containers-nvidia-gpu-snp kata-containers-snp
+        libvirtd
+    """,
+    (14, 1): "intel-hd-audio",
+    (14, 3): "qaic",
+    (14, 6): "amd-npu",
+    (15, 0): """
+        acr-credential-provider aws-neuron dvb-pt3 dvb-usb-dvbsky erofs hailort-v5 nfs-server
+        nvidia-container-toolkit-new-feature nvidia-fabricmanager-new-feature
+        nvidia-open-gpu-kernel-modules-new-feature nvidia-tegra-nvgpu
     """,
 }
 
-EXTENSIONS: dict[str, int] = {
-    f"siderolabs/{name}": minor for minor, names in _EXTENSIONS_SINCE.items() for name in names.split()
+EXTENSIONS: dict[str, Version] = {
+    f"siderolabs/{name}": Version(1, *since) for since, names in _EXTENSIONS_SINCE.items() for name in names.split()
 }
+"""The first Talos release with each extension. Source: TARGETS and NONFREE_TARGETS in the Makefile of each tag."""
 
 # Source: ExtensionNameAlias in the Image Factory's internal/profile.
 ALIASES = {
@@ -96,25 +106,26 @@ ALIASES = {
 
 
 _OVERLAYS_SINCE = {
-    "sbc-allwinner": {10: "bananapi_m64 libretech_all_h3_cc_h5 pine64"},
-    "sbc-jetson": {10: "jetson_nano"},
-    "sbc-raspberrypi": {10: "revpi_generic rpi_generic", 12: "rpi_5"},
+    "sbc-allwinner": {(10, 0): "bananapi_m64 libretech_all_h3_cc_h5 pine64"},
+    "sbc-freescale": {(15, 0): "outsight-alb2"},
+    "sbc-jetson": {(10, 0): "jetson_nano"},
+    "sbc-raspberrypi": {(10, 0): "revpi_generic rpi_generic", (12, 3): "rpi_5"},
     "sbc-rockchip": {
-        10: """
+        (10, 0): """
             helios64 nanopi-r4s nanopi-r5s orangepi-5 orangepi-5-plus orangepi-r1-plus-lts rock4cplus rock4se rock5a
             rock5b rock64 rockpi4 rockpi4c rockpro64 turingrk1
         """,
-        12: """
-            friendlyelec-cm3588-nas odroid-m1 orangepi-5-max radxa-zero-3e rock3b rock5b-plus rock5t
-        """,
+        (12, 0): "odroid-m1 orangepi-5-max radxa-zero-3e rock3b rock5t",
+        (12, 3): "friendlyelec-cm3588-nas rock5b-plus",
+        (15, 0): "rockpi-e soquartz-cm4",
     },
 }
 
-OVERLAYS: dict[str, dict[str, int]] = {
-    f"siderolabs/{image}": {name: minor for minor, names in boards.items() for name in names.split()}
+OVERLAYS: dict[str, dict[str, Version]] = {
+    f"siderolabs/{image}": {name: Version(1, *since) for since, names in boards.items() for name in names.split()}
     for image, boards in _OVERLAYS_SINCE.items()
 }
-"""The boards of each overlay image."""
+"""The boards of each overlay image, with their first Talos release. Source: internal/overlays/overlays.yaml."""
 
 
 OFFICIAL_INSTALLER = "ghcr.io/siderolabs/installer"

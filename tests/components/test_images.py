@@ -170,7 +170,7 @@ def test_update_withholds_the_url_of_an_unregistered_schematic(register: AsyncMo
         (SETTINGS, {"format": "vmdk"}, "has no format vmdk"),
         (small_cluster("proxmox"), {}, "with `platform.kind: bare-metal`"),
         (SETTINGS | {"platform": {"kind": "bare-metal", "talosPlatfrom": "aws"}}, {}, 'did you mean "talosPlatform"'),
-        (SETTINGS | {"images": {"default": {"extensions": ["siderolabs/no"]}}}, {}, "not a known system extension"),
+        (SETTINGS | {"images": {"default": {"extensions": ["siderolabs/zsf"]}}}, {}, "not a known system extension"),
         ({"platform": SETTINGS["platform"]}, {}, "versions: is missing"),
     ],
 )

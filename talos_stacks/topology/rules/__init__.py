@@ -68,7 +68,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(versions.check_images_declared, reads=(("images", "*"),)),
     Rule(versions.check_unused_images, warning=True, reads=(("nodes", "*", "image"),)),
     Rule(versions.check_extensions, reads=_TALOS),
-    Rule(versions.check_untested_extensions, warning=True, reads=_TALOS),
+    Rule(versions.check_unknown_extensions, warning=True, reads=_TALOS),
     Rule(versions.check_overlays, warning=True, reads=_TALOS),
     Rule(versions.check_image_source),
     Rule(versions.check_official_installer, reads=_TALOS),

@@ -1,8 +1,9 @@
 """Validation rules for versions, and for images and their contents."""
 
 from collections.abc import Iterator
+from difflib import ndiff
 
-from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean
+from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, nearest
 from talos_stacks.machinery.releases.compatibility import (
     KUBERNETES_RANGES,
     NEWEST_TALOS,
@@ -21,6 +22,8 @@ from talos_stacks.topology.topology import DEFAULT_IMAGE, Topology
 _KUBERNETES = ("versions", "kubernetes")
 _SETTING = "versions.allowUntested: true"
 _MANUAL = "docs/how-to/upgrade.md#run-an-untested-version"
+_MISSPELLING = 2
+"""The most letters that a misspelling adds or omits. A wrong letter counts as both, and so do two swapped letters."""
 
 
 def check_talos_version(topology: Topology) -> Iterator[Finding]:
@@ -183,31 +186,46 @@ def check_kernel_arguments(topology: Topology) -> Iterator[Finding]:
 
 
 def check_extensions(topology: Topology) -> Iterator[Finding]:
-    """Require official extensions for the image's Talos version. The Image Factory would fail only mid-update."""
-    for image, settings in topology.images.items():
-        talos = topology.talos_in(settings)
-        if talos.contract not in SUPPORT:
-            continue
-        known = {name for name, since in EXTENSIONS.items() if since <= talos.minor}
-        for name in settings.extensions:
-            since = EXTENSIONS.get(ALIASES.get(name, name))
-            if since is None:
-                hint = f"check the name{did_you_mean(name, known)}, or upgrade talos-stacks if the extension is new"
-                yield Finding.at(("images", image, "extensions"), name, "is not a known system extension", hint)
-            elif since > talos.minor:
-                hint = f"remove it, or use Talos v1.{since}.0 or later"
-                yield Finding.at(("images", image, "extensions"), name, f"is not available for Talos {talos}", hint)
+    """Reject an extension that is misspelled or newer than the image's Talos version."""
+    for path, name, talos in _extensions(topology):
+        since = EXTENSIONS.get(ALIASES.get(name, name))
+        if meant := _correct_spelling(name):
+            hint = (
+                f'check the name (did you mean "{meant}"?); if it is right, upgrade talos-stacks, or create the'
+                " schematic in the Image Factory and set schematicId"
+            )
+            yield Finding.at(path, name, "is not a known system extension", hint)
+        elif since and since > talos and talos.contract in SUPPORT:
+            hint = f"remove it, or use Talos {since} or later"
+            yield Finding.at(path, name, f"is not available for Talos {talos}", hint)
 
 
-def check_untested_extensions(topology: Topology) -> Iterator[Finding]:
-    """Warn about an unknown extension of an untested Talos version, which may have added it."""
+def check_unknown_extensions(topology: Topology) -> Iterator[Finding]:
+    """Warn about any other unknown extension, which a new Talos release or a private Image Factory may have added."""
+    for path, name, talos in _extensions(topology):
+        if ALIASES.get(name, name) not in EXTENSIONS and not _correct_spelling(name):
+            hint = f"check that your Image Factory has it for Talos {talos}, or the image cannot be downloaded"
+            yield Finding.at(path, name, "is not a known system extension", hint)
+
+
+def _extensions(topology: Topology) -> Iterator[tuple[Path, str, Version]]:
     for image, settings in topology.images.items():
-        if topology.talos_in(settings).contract != NEXT_TALOS:
-            continue
         for name in settings.extensions:
-            if ALIASES.get(name, name) not in EXTENSIONS:
-                hint = f"check the name{did_you_mean(name, EXTENSIONS)}, unless Talos {NEXT_TALOS} has added it"
-                yield Finding.at(("images", image, "extensions"), name, "is not a known system extension", hint)
+            yield ("images", image, "extensions"), name, topology.talos_in(settings)
+
+
+def _correct_spelling(name: str) -> str:
+    """Return the known extension that ``name`` is a misspelling of, or "".
+
+    All official names have the same prefix, so only the rest is compared. That also finds a wrong or missing prefix.
+    """
+    if ALIASES.get(name, name) in EXTENSIONS:
+        return ""
+    known = {extension.rpartition("/")[2]: extension for extension in EXTENSIONS}
+    given = name.rpartition("/")[2].lower()
+    meant = nearest(given, known)
+    differences = [letter for letter in ndiff(list(given), list(meant)) if letter.startswith(("+", "-"))]
+    return known[meant] if meant and len(differences) <= _MISSPELLING else ""
 
 
 def check_overlays(topology: Topology) -> Iterator[Finding]:
@@ -224,6 +242,6 @@ def check_overlays(topology: Topology) -> Iterator[Finding]:
         elif since is None:
             hint = f"check the name{did_you_mean(overlay.name, boards)}, unless your Image Factory provides it"
             yield Finding.at((*path, "name"), overlay.name, f"is not a known board of {overlay.image}", hint)
-        elif since > talos.minor:
-            hint = f"use Talos v1.{since}.0 or later"
+        elif since > talos:
+            hint = f"use Talos {since} or later"
             yield Finding.at((*path, "name"), overlay.name, f"is not available for Talos {talos}", hint)

@@ -1,4 +1,4 @@
-# images.default.extensions: siderolabs/qlogic-firmwar is not a known system extension; check the name (did you mean "siderolabs/qlogic-firmware"?), or upgrade talos-stacks if the extension is new
+# images.default.extensions: siderolabs/qlogic-firmwar is not a known system extension; check the name (did you mean "siderolabs/qlogic-firmware"?); if it is right, upgrade talos-stacks, or create the schematic in the Image Factory and set schematicId
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,4 +1,4 @@
-# images.default.overlay.name: rpi_5 is not available for Talos v1.11.6; use Talos v1.12.0 or later
+# images.default.overlay.name: rpi_5 is not available for Talos v1.11.6; use Talos v1.12.3 or later
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,5 +1,4 @@
 # versions.talos: v1.15.0 is untested: its etcd version is not checked, and not all of its changes are known; read its release notes (docs/how-to/upgrade.md#run-an-untested-version)
-# images.default.extensions: siderolabs/iscsi-tool is not a known system extension; check the name (did you mean "siderolabs/iscsi-tools"?), unless Talos v1.15 has added it
 config:
   talos-stacks:cluster:
     name: demo
@@ -7,7 +6,6 @@ config:
     secrets: {generate: true}
     allowSchedulingOnControlPlanes: true
     network: {nodes: 10.0.0.0/24, gateway: 10.0.0.1, interface: eth0}
-    images: {default: {extensions: [siderolabs/iscsi-tool]}}
     platform: {kind: bare-metal}
     nodes:
       - {name: cp1, role: controlplane, address: 10.0.0.11, installDisk: {serial: S1}}
