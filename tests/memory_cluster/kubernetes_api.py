@@ -53,6 +53,8 @@ def _route(machine, request, body):
     path = request.url.path
     if handler := cluster.handlers.get(f"{request.method} {path}"):
         return request.method, path, partial(handler, machine, request)
+    if request.method in ("POST", "PUT", "PATCH") and "fieldManager" not in request.url.params:
+        cluster.fail_test(f"{request.method} {path} names no field manager")
     if path == "/readyz":
         return "readyz", machine.name, dict
     if proxy := _PROXY.fullmatch(path):
@@ -111,7 +113,7 @@ class _ObjectRequest:
                 return "create", f"{self._resource}/{self._body['metadata']['name']}", self._create
             case "PATCH" if self._resource == "nodes":
                 return _name_node_patch(self._body), self._name, self._patch_node
-            case "PATCH" if "fieldManager" in self._query:
+            case "PATCH" if "force" in self._query:
                 return "apply", target, self._apply
             case "PATCH":
                 return "patch", target, self._patch

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Self
 
+import httpx
+
 from talos_stacks.clients.http_clients import JsonClient, node_client
 from talos_stacks.clients.talos.api_transport import ApiTransport
 from talos_stacks.core.secrets.masking import masked_line
@@ -15,6 +17,13 @@ from talos_stacks.core.secrets.masking import masked_line
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
+FIELD_MANAGER = "talos-stacks"
+"""The field manager of every write, except for an apply that continues Talos's work under Talos's name."""
+OWN_MANAGERS = (FIELD_MANAGER, "python-httpx")
+"""Releases before 0.13 sent no field manager, so Kubernetes recorded their writes under the user agent."""
+
+_MANAGED_METHODS = ("POST", "PUT", "PATCH")
+"""A DELETE sets no fields, and has no such option."""
 _MAX_MESSAGE = 400  # characters
 _TRANSIENT = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 _ALARM_ERRORS = ("etcdserver: mvcc: database space exceeded", "etcdserver: corrupt cluster")
@@ -125,7 +134,13 @@ class Client(JsonClient):
         return await self._request_json("PATCH", path, json=patch, headers=headers)
 
     async def apply(
-        self, path: str, wanted: Mapping[str, Any], manager: str, *, force: bool = False, dry_run: bool = False
+        self,
+        path: str,
+        wanted: Mapping[str, Any],
+        manager: str = FIELD_MANAGER,
+        *,
+        force: bool = False,
+        dry_run: bool = False,
     ) -> dict[str, Any]:
         """Create or update an object with server-side apply.
 
@@ -143,6 +158,13 @@ class Client(JsonClient):
         """Delete an object, and its dependents in the background. With ``uid``, spare a newer one of the same name."""
         options = {"preconditions": {"uid": uid}} if uid else {}
         await self._request("DELETE", path, json={"propagationPolicy": "Background", **options})
+
+    async def _send(self, method: str, path: str, **options: Any) -> httpx.Response:
+        """Name the field manager in each write that has none, because pruning keeps what an unknown one has changed."""
+        if method in _MANAGED_METHODS:
+            path, _, query = path.partition("?")
+            options["params"] = {"fieldManager": FIELD_MANAGER, **httpx.QueryParams(query), **options.get("params", {})}
+        return await super()._send(method, path, **options)
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> KubernetesError:
         try:

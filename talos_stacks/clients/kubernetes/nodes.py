@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from talos_stacks.clients.kubernetes.client import Client, unless_not_found
+from talos_stacks.clients.kubernetes.client import OWN_MANAGERS, Client, unless_not_found
 
 REGION_LABEL, ZONE_LABEL = "topology.kubernetes.io/region", "topology.kubernetes.io/zone"
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
@@ -89,11 +89,20 @@ class Node:
 
 
 def _cordon_annotations(metadata: Mapping[str, Any]) -> frozenset[str] | None:
-    for entry in metadata.get("managedFields") or ():
-        fields = entry.get("fieldsV1") or {}
-        if "f:unschedulable" in fields.get("f:spec", ()):
-            return frozenset(key.removeprefix("f:") for key in fields.get("f:metadata", {}).get("f:annotations", ()))
+    entries = metadata.get("managedFields") or ()
+    for entry in entries:
+        if "f:unschedulable" not in (entry.get("fieldsV1") or {}).get("f:spec", ()):
+            continue
+        if entry.get("manager") not in OWN_MANAGERS:
+            return frozenset(_annotations_of(entry))
+        # An annotation that an earlier release has set stays under that release's name.
+        return frozenset(key for own in entries if own.get("manager") in OWN_MANAGERS for key in _annotations_of(own))
     return None
+
+
+def _annotations_of(entry: Mapping[str, Any]) -> list[str]:
+    fields = entry.get("fieldsV1") or {}
+    return [key.removeprefix("f:") for key in fields.get("f:metadata", {}).get("f:annotations", ())]
 
 
 def _has_ready_status(status: Mapping[str, Any], *values: str) -> bool:

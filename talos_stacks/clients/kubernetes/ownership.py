@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator, Mapping, Set
 from typing import Any
 
-from talos_stacks.clients.kubernetes.client import Client, KubernetesError
+from talos_stacks.clients.kubernetes.client import FIELD_MANAGER, OWN_MANAGERS, Client, KubernetesError
 from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
 from talos_stacks.clients.kubernetes.objects import Object, Reference
 
@@ -16,6 +16,8 @@ _NON_OWNERS = frozenset(
 )
 """Managers that write to objects without taking them over."""
 _CONFLICT = "FieldManagerConflict"
+_OWN_UPDATE = f'conflict with "{FIELD_MANAGER}" using '
+"""Kubernetes adds an API version only to a manager that wrote without server-side apply."""
 
 
 def is_talos(manager: str) -> bool:
@@ -24,16 +26,28 @@ def is_talos(manager: str) -> bool:
 
 
 def other_managers(live: Object) -> list[str]:
-    names = dict.fromkeys(str(entry.get("manager", "")) for entry in _entries(live) if not entry.get("subresource"))
+    """Return the field managers that share an object with Talos."""
+    entries = (entry for entry in _entries(live) if not entry.get("subresource") and not _is_own_update(entry))
+    names = dict.fromkeys(str(entry.get("manager", "")) for entry in entries)
     return [name for name in names if not is_talos(name) and name not in _NON_OWNERS]
 
 
+def _is_own_update(entry: Mapping[str, Any]) -> bool:
+    """Return whether talos-stacks has only created or patched the object. What it applies, it also deletes itself."""
+    return entry.get("operation") == "Update" and entry.get("manager") in OWN_MANAGERS
+
+
+def is_conflict(error: KubernetesError) -> bool:
+    """Return whether an apply has failed because other field managers own some of its fields."""
+    return any(cause.reason == _CONFLICT for cause in error.causes)
+
+
 def conflicts(error: KubernetesError) -> dict[str, list[str]]:
-    """Return the conflicting fields of a failed apply, by manager."""
+    """Return the conflicting fields of a failed apply, by manager, without those that Talos may overwrite."""
     by_manager: dict[str, list[str]] = {}
     for cause in error.causes:
-        if cause.reason == _CONFLICT:
-            manager = cause.message.partition('"')[2].partition('"')[0]
+        manager = cause.message.partition('"')[2].partition('"')[0]
+        if cause.reason == _CONFLICT and not is_talos(manager) and not cause.message.startswith(_OWN_UPDATE):
             by_manager.setdefault(manager, []).append(cause.field)
     return by_manager
 

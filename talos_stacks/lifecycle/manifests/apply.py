@@ -364,10 +364,9 @@ class Applier:
         try:
             return await self._client.apply(path, desired, ownership.TALOS, dry_run=self._dry_run)
         except KubernetesError as error:
-            conflicts = ownership.conflicts(error)
-            if error.status != HTTPStatus.CONFLICT or not conflicts:
+            if not ownership.is_conflict(error):
                 raise
-            others = {name: fields for name, fields in conflicts.items() if not ownership.is_talos(name)}
+            others = ownership.conflicts(error)
         if not others:
             return await self._client.apply(path, desired, ownership.TALOS, force=True, dry_run=self._dry_run)
         if {path_in_object for fields in others.values() for path_in_object in fields} != {_REPLICAS}:

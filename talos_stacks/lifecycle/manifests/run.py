@@ -149,7 +149,7 @@ class _Sync:
         for reference in unlisted.deleted:
             self._wait_options.report(f"{reference} is no longer in any manifest and was deleted")
         for reference, reason in unlisted.kept.items():
-            self._wait_options.report(f"{reference} is no longer in any manifest but was kept: {reason}")
+            warn(self._wait_options.report, f"{reference} is no longer in any manifest but was kept: {reason}")
         return ""
 
     async def _record_prunable(self, api: Client) -> str:

@@ -10,7 +10,7 @@ from talos_stacks.clients.kubernetes.objects import Object, Objects, find_contai
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report
+from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, warn
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context, poll_api
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
@@ -175,7 +175,7 @@ class _Objects:
         await self._delete(config_map(self._access))
         namespace = await self._live.get(NAMESPACE_OBJECT.path)
         if namespace and (inside := await find_contained_object(self._api, namespace)):
-            self._report(f"{NAMESPACE_OBJECT} was kept: it contains {inside}")
+            warn(self._report, f"{NAMESPACE_OBJECT} was kept: it contains {inside}")
         else:
             await self._delete(NAMESPACE_OBJECT)
 
@@ -212,7 +212,7 @@ class _Objects:
         live = await self._live.get(item.path)
         if live is not None and not item.difference(live):
             return live
-        applied = await self._api.apply(item.path, item.manifest, MANAGER, force=True)
+        applied = await self._api.apply(item.path, item.manifest, force=True)
         self._report(f"{item} was {'updated' if live else 'created'}")
         return applied
 

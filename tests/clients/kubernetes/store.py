@@ -1,6 +1,6 @@
 """An in-process fake of the Kubernetes API that stores objects of a few kinds.
 
-Tests declare field ownership themselves. tests/simulator/machine/test_kubernetes.py covers it with a real API server.
+Tests declare who owns a field. tests/simulator/machine/test_kubernetes.py covers that with a real API server.
 """
 
 import json
@@ -82,6 +82,8 @@ class Store:
         if request.method == "DELETE":
             assert body["preconditions"]["uid"] == before["metadata"]["uid"]
         after = _merged(before, body)
+        if not is_apply and request.method != "DELETE" and "managedFields" not in body.get("metadata", {}):
+            after = _with_manager(after, request)
         if "dryRun" not in request.url.params:
             self.calls.append(f"{request.method} {path}")
             self.objects[path] = after
@@ -109,6 +111,14 @@ class Store:
         lists = {at: at.rpartition("/")[0] for at in self.objects}
         items = [self.objects[at] for at, item in lists.items() if path in (item, _NAMESPACE.sub("", item))]
         return {"metadata": {}, "items": [item for item in items if _selected(item, selector)]}
+
+
+def _with_manager(stored: Json, request: httpx.Request) -> Json:
+    """Record an Update. Without the parameter, Kubernetes takes the manager's name from the user agent."""
+    manager = request.url.params.get("fieldManager") or request.headers["user-agent"].partition("/")[0]
+    entry = {"manager": manager, "operation": "Update", "fieldsV1": {}}
+    others = [other for other in stored["metadata"].get("managedFields", ()) if other != entry]
+    return _merged(stored, {"metadata": {"managedFields": [*others, entry]}})
 
 
 def discover(path: str) -> Json | None:

@@ -261,3 +261,31 @@ def test_diff_reports_added_changed_and_removed_manifests() -> None:
     }
     assert list(failures({**inputs, "controlPlanes": [], "timeout": 1, "living": True})) == []
     assert ("talos", "is missing") in failures({})
+
+
+async def test_deployment_is_pruned_after_our_own_patch() -> None:
+    store = Store()
+    store.put(WEB, "Deployment", "talos")
+    async with store.client() as client:
+        await client.merge(WEB, {"spec": {"template": {"metadata": {"annotations": {"restarted": "now"}}}}})
+    assert [entry["manager"] for entry in store.objects[WEB]["metadata"]["managedFields"]] == ["talos", "talos-stacks"]
+    assert not (await pruned(store, "default_web_apps_Deployment")).kept and WEB not in store.objects
+
+
+async def test_deployment_is_pruned_after_a_patch_of_an_earlier_release() -> None:
+    store = Store()
+    store.put(WEB, "Deployment", "talos", "python-httpx")
+    assert not (await pruned(store, "default_web_apps_Deployment")).kept and WEB not in store.objects
+
+
+async def test_object_that_we_apply_under_our_own_name_is_not_pruned() -> None:
+    store = Store()
+    store.put(WEB, "Deployment", metadata={"managedFields": [{"manager": "talos-stacks", "operation": "Apply"}]})
+    assert (await pruned(store, "default_web_apps_Deployment")).kept and WEB in store.objects
+
+
+async def test_manifest_overwrites_a_field_that_we_have_patched() -> None:
+    store = Store(kept={WEB: {".spec.paused": "talos-stacks"}})
+    store.put(WEB, "Deployment", "talos-stacks", spec={"paused": True})
+    assert not (await applied(store, deployment(paused=False))).taken_over
+    assert store.objects[WEB]["spec"] == {"paused": False}

@@ -159,6 +159,13 @@ async def test_prereleases_and_custom_builds_are_pruned(cluster: Cluster, tag: s
     assert await cluster.sync() == {} and config_maps(cluster) == {"own"}
 
 
+async def test_kept_object_is_a_warning_with_its_reason(cluster: Cluster) -> None:
+    cluster.store.put(f"{MAPS}/old", "ConfigMap", "talos", "kubectl-edit")
+    await cluster.sync()
+    kept = "ConfigMap default/old is no longer in any manifest but was kept: kubectl-edit took it over"
+    assert f"warning: {kept}" in cluster.messages
+
+
 async def test_first_sync_records_drift_instead_of_pruning(cluster: Cluster) -> None:
     left = {"ConfigMap default/old": "is no longer in any manifest and will be deleted"}
     assert await cluster.sync(prunes=False) == left and config_maps(cluster) == {"own", "old"}

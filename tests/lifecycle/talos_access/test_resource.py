@@ -117,7 +117,7 @@ async def test_deletion_keeps_the_objects_of_others(cluster: Cluster) -> None:
     cluster.put(f"{RBAC}/roles/admin", "Role")
     await RESOURCE.delete(INPUTS, cluster.call)
     assert set(cluster.objects) == {NAMESPACE, f"{RBAC}/roles/admin"}
-    assert cluster.messages[-1] == "Namespace talos-access was kept: it contains Role admin"
+    assert cluster.messages[-1] == "warning: Namespace talos-access was kept: it contains Role admin"
 
 
 async def test_existing_namespace_of_that_name_is_not_adopted(cluster: Cluster) -> None:

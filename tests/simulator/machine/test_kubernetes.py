@@ -398,6 +398,17 @@ async def test_foreign_owned_object_is_kept_until_managed_fields_are_reset(clien
     assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "2"}
 
 
+async def test_own_patch_is_no_takeover_and_survives_an_apply(client: Client) -> None:
+    await apply(client, config_map(a="1"))
+    await client.merge(f"{MAPS}/own", {"data": {"a": "patched", "b": "patched"}})
+    assert ownership.other_managers(await client.get(f"{MAPS}/own")) == []
+    assert not (await apply(client, config_map(a="2"))).taken_over
+    assert (await client.get(f"{MAPS}/own"))["data"] == {"a": "2", "b": "patched"}
+    await client.apply(f"{MAPS}/own", config_map(a="applied"), force=True)
+    assert list((await apply(client, config_map(a="2"))).taken_over.values()) == ["talos-stacks"]
+    await client.delete(f"{MAPS}/own")
+
+
 async def test_object_adopted_by_argo_cd_is_never_overwritten(client: Client) -> None:
     """Argo CD adopts an object unchanged. A later manifest change is skipped, and Argo CD's own change is kept."""
     await apply(client, config_map(a="1"))
