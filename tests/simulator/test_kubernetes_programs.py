@@ -5,6 +5,7 @@ import os
 import pytest
 
 from talos_stacks.engine.tools import ToolError, cache_folder
+from talos_stacks.machinery.releases.compatibility import DEFAULT_KUBERNETES
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import (
     KUBEADM,
@@ -20,7 +21,7 @@ from talos_stacks.simulator.tools.kubernetes import (
 from talos_stacks.simulator.tools.kubernetes.__main__ import main
 from tests.engine.scripts import FAKE_GO, script
 
-V33, V34, V35 = (Contract(1, minor) for minor in (33, 34, 35))
+V33, V34, V35, V36 = (Contract(1, minor) for minor in (33, 34, 35, 36))
 
 
 @pytest.fixture
@@ -39,11 +40,16 @@ def install(folder, release, names=PROGRAMS):
 
 
 @pytest.mark.parametrize(
-    ("requested", "runs"), [(V35, V35), (V33, V33), (Contract(1, 36), V35), (Contract(1, 30), V33)]
+    ("requested", "runs"), [(V35, V35), (V33, V33), (Contract(1, 38), V36), (Contract(1, 30), V33)]
 )
 def test_nearest_minor_version_runs(requested, runs):
     assert nearest_minor(requested) == runs
     assert pinned_version(runs).startswith(f"{runs}.")
+
+
+def test_lab_has_the_minor_version_of_a_new_cluster():
+    """Copy the newest folder in simulator/tools/kubernetes, change its versions, and run `go mod tidy`."""
+    assert DEFAULT_KUBERNETES.contract in MINORS
 
 
 def test_two_minor_versions_are_found_on_path_at_once(path):
@@ -95,4 +101,5 @@ def test_program_without_a_version_is_reported(path):
 def test_command_prints_folders_and_rejects_an_unknown_minor_version(path, capsys):
     folder = install(path[0], "v1.34.3", (*PROGRAMS, KUBEADM))
     assert main(["v1.34", "v1.20"]) == 2
-    assert capsys.readouterr() == (f"{folder}\n", "the lab has no Kubernetes v1.20; choose from v1.35, v1.34, v1.33\n")
+    choices = "v1.36, v1.35, v1.34, v1.33"
+    assert capsys.readouterr() == (f"{folder}\n", f"the lab has no Kubernetes v1.20; choose from {choices}\n")

@@ -1,4 +1,4 @@
-"""Find or build the Kubernetes control plane binaries, in three minor versions that Talos 1.12 to 1.14 all support.
+"""Find or build the Kubernetes control plane binaries, in the minor version of a new cluster and some before it.
 
 All binaries of a minor version come from one folder: the first on PATH that has them, or else a cached release, or
 else the build folder.
