@@ -124,7 +124,7 @@ DEFAULT_VERSIONS = {
 """The ``versions`` of a new cluster, as its stack file has them."""
 # Evidence: github.com/siderolabs/talos/releases/tag/v1.13.9.
 MIGRATION_TALOS = Version(1, 13, 9)
-"""The default target of a kubeadm migration. Its etcd can join that of every version in ``KUBEADM_ETCD``."""
+"""The default target of a kubeadm migration. Its etcd can join kubeadm's in each Kubernetes version that it runs."""
 OLDEST_GENERATOR = _v1(13)
 """The Talos version whose library generates the configs of all older contracts."""
 OLDEST_CONTRACT = _v1(0)
@@ -139,6 +139,7 @@ ETCD_UPGRADE_FROM: dict[Contract, tuple[Version, Version]] = {
 KUBEADM_ETCD: dict[Contract, Contract] = {
     **dict.fromkeys(map(_v1, range(28, 34)), Contract(3, 5)),
     **dict.fromkeys(map(_v1, range(34, 37)), Contract(3, 6)),
+    **dict.fromkeys(map(_v1, range(37, 39)), Contract(3, 7)),
 }
 
 
