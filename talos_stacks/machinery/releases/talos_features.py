@@ -57,6 +57,8 @@ ignores_pod_security_policy = Since(12)
 has_resolver_document = Since(12)
 has_vip_documents = Since(12)
 """An interface can have more than one VIP."""
+grows_volumes_live = Since(15)
+"""An unencrypted volume follows its growing disk without a reboot. Source: GrowLive in controllers/block."""
 has_lifecycle_service = Since(13)
 has_manifest_inventory = Since(13)
 """Talos records which Kubernetes objects it created."""
@@ -67,6 +69,8 @@ enrolls_secure_boot_keys = Since(14)
 """A disk image enrolls its Secure Boot keys in empty firmware."""
 keeps_empty_search_domains = Since(14, 1)
 """An empty list in a ResolverConfig clears the search domains. Source: github.com/siderolabs/talos/issues/14263."""
+keeps_installer_failure = Since(14, 8)
+"""An installer that has started and failed runs again only after a reboot. Source: unattended_install.go."""
 lacks_kubelet_plugin_folder = Since(14)
 lacks_official_installer = Since(14)
 """The installer is published only through the Image Factory."""
@@ -85,11 +89,15 @@ restarts_etcd_to_apply = Since(15)
 """A change of etcd's settings restarts etcd at once, rather than at the next reboot."""
 sets_node_cidr_masks = Since(14)
 """kube-controller-manager gets the node CIDR mask size of each IP family, whatever the contract."""
+waits_for_tpm_lock = Since(14, 9)
+"""containerd and the kubelet start only when every volume with a TPM key is ready. Source: pcr_status.go."""
 
 # How a release decodes and merges YAML.
 accepts_bare_zero_duration = Since(13)
 accepts_argument_lists = Since(13, 6)
 """A value in ``extraArgs`` can be a list."""
+keeps_omitted_values = Since(14, 5)
+"""A patch that omits a CEL expression or a byte size leaves it alone. Source: config/merge/merge.go."""
 merges_addresses = Since(14)
 merges_sequentially = Since(14)
 """A patch's documents are merged one at a time, and deleting an absent document is a no-op."""
@@ -98,6 +106,8 @@ rejects_merge_keys = Since(14)
 rejects_null_items = Since(14)
 """Lists and maps of structs cannot contain null."""
 rejects_unquoted_dates = Since(14)
+replaces_sizes = Since(15)
+"""A percentage in a patch replaces a ``maxSize`` in bytes. Source: config/types/meta/size.go."""
 
 # How a release validates a config.
 checks_kubernetes_version = Since(12)
