@@ -13,7 +13,7 @@ from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.boot_image import check_firmware
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.waivers import is_waived
-from talos_stacks.machineconfig.contracts.meaning import format_for, format_of
+from talos_stacks.machineconfig.contracts.meaning import has_older_format
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.paths import values_by_title
@@ -240,9 +240,8 @@ def _proven_raise(change: StackChange) -> ContractChange | None:
 
 def _is_unfinished(change: StackChange, old: Contract, new: Contract) -> bool:
     """Return whether a node's config still has the format of ``new``. The state names ``old`` from the start."""
-    formats = (format_of(values_by_title(applied.configuration)) for applied in change.state.nodes.values())
-    wanted, current = format_for(new), format_for(old)
-    return wanted != current and wanted in formats
+    configs = (values_by_title(applied.configuration) for applied in change.state.nodes.values())
+    return any(has_older_format(config, new, old) for config in configs)
 
 
 def _running_talos(change: StackChange, applied: AppliedConfig, unknown: Contract) -> Contract:

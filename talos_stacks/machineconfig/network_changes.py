@@ -160,7 +160,8 @@ def with_etcd_at(config: Configuration, addresses: Sequence[str]) -> Configurati
     documents = [document.copy() for document in config.documents]
     main = next(document for document in documents if document.kind == V1ALPHA1_KIND).values
     prefixes = {address: str(ip_network(address)) for address in addresses}
-    etcd = main["cluster"]["etcd"]
+    members = [document.values for document in documents if document.kind == "EtcdMemberConfig"]
+    etcd = members[0] if members else main["cluster"]["etcd"]
     if subnet := etcd.pop("subnet", None):
         etcd["advertisedSubnets"] = [subnet]
     etcd["advertisedSubnets"] = [*(etcd.get("advertisedSubnets") or ()), *prefixes.values()]

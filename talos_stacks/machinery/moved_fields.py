@@ -1,12 +1,19 @@
-"""The one table of the v1alpha1 fields that documents replace. Covers Talos 1.10 to 1.14.
+"""The one table of the v1alpha1 fields that documents replace. Covers Talos 1.10 to 1.15.
 
 ``fields`` reads documents as fields with it, the checks take their hints from it, and a raise of the contract
-converts patches by it. Source: the bridges in Talos v1.14.1, pkg/machinery/config/types/v1alpha1.
+converts patches by it. Source: the bridges in Talos v1.15.0, pkg/machinery/config/types/v1alpha1.
 """
 
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
+
+from talos_stacks.machinery.releases.talos_features import (
+    Since,
+    uses_documents,
+    uses_etcd_documents,
+    uses_hostname_document,
+)
 
 Path = tuple[str, ...]
 Merge = Literal["replace", "by-key", "documents-first", "documents-last", "if-enabled"]
@@ -25,7 +32,7 @@ class MovedField:
     read: str = ""
     """The name of the conversion back to the field, if a config's documents are read as this field."""
     rule: Literal["", "replaced", "removed", "conflicting"] = ""
-    """Why contract v1.14 rejects the field. A conflict ends if a patch deletes the generated document."""
+    """Why a contract with the move rejects the field. A conflict ends if a patch deletes the generated document."""
     stack_key: str = ""
     """The stack key to set instead. ``KEY: =`` takes the field's boolean, and ``KEY: !`` its opposite."""
     hint: str | tuple[str, str] = ""
@@ -39,6 +46,8 @@ class MovedField:
     """
     merge: Merge = "replace"
     """What Talos does if a config has both the field and documents (config/container/container.go)."""
+    since: Since = uses_documents
+    """The contracts that have the move."""
 
     @property
     def path(self) -> Path:
@@ -206,6 +215,17 @@ MOVED_FIELDS = (
         manual="headers in each KubeExternalManifestConfig",
         merge="by-key",
     ),
+    # etcd
+    _replaced("cluster.etcd.ca", "EtcdCAConfig:issuingCA", "ca", read="pair", hint=_REMOVE, since=uses_etcd_documents),
+    *_same(
+        "cluster.etcd", "EtcdMemberConfig", "image extraArgs advertisedSubnets listenSubnets", since=uses_etcd_documents
+    ),
+    _replaced(
+        "cluster.etcd.subnet",
+        "EtcdMemberConfig:advertisedSubnets",
+        manual="advertisedSubnets, which also limits where etcd listens; deploy cluster.etcd.advertisedSubnets first",
+        since=uses_etcd_documents,
+    ),
     # The Node and the kubelet
     *_same("machine", "KubeNodeConfig", "nodeLabels=labels nodeAnnotations=annotations nodeTaints=taints"),
     *_same("machine.kubelet", "KubeNodeConfig", "nodeIP skipNodeRegistration registerWithFQDN"),
@@ -283,8 +303,10 @@ MOVED_FIELDS = (
         manual="images.NAME.extraKernelArgs in the stack file; deploy that change first",
     ),
     # The host's network
-    MovedField("machine.network.hostname", "HostnameConfig:hostname", "hostname", read="copy"),
-    MovedField("machine.features.stableHostname", "HostnameConfig:auto", "drop"),
+    MovedField(
+        "machine.network.hostname", "HostnameConfig:hostname", "hostname", read="copy", since=uses_hostname_document
+    ),
+    MovedField("machine.features.stableHostname", "HostnameConfig:auto", "drop", since=uses_hostname_document),
     _replaced(
         "machine.network.interfaces.*",
         "LinkConfig",
@@ -341,6 +363,14 @@ MOVED_FIELDS = (
         merge="documents-last",
     ),
     MovedField(
+        "machine.seccompProfiles.*",
+        "SeccompProfileConfig",
+        "entry",
+        keys="name value=profile",
+        merge="documents-last",
+        since=uses_etcd_documents,
+    ),
+    MovedField(
         "machine.registries.mirrors.*",
         "RegistryMirrorConfig",
         "mirror",
@@ -384,10 +414,10 @@ OPTIONAL_KINDS = frozenset(
     (
         *("CRIBaseRuntimeSpecConfig", "EnvironmentConfig", "HostnameConfig", "ImageCacheConfig", "KubeSpanConfig"),
         *("KubeCredentialProviderConfig", "KubeExternalManifestConfig", "KubeTalosAPIAccessConfig", "ResolverConfig"),
-        *("SysctlConfig", "SysfsConfig", "TimeSyncConfig", "UdevRulesConfig"),
+        *("SeccompProfileConfig", "SysctlConfig", "SysfsConfig", "TimeSyncConfig", "UdevRulesConfig"),
     )
 )
-"""The documents that are not tied to contract v1.14: a patch can choose between them and their fields."""
+"""The documents that are not tied to a contract: a patch can choose between them and their fields."""
 
 AUTHENTICATION = "configuration in a KubeAuthenticationConfig"
 SIGNING_ALGORITHMS = "oidc-signing-algs"

@@ -45,6 +45,8 @@ _STACK_KEYS: Mapping[Path, str] = {
     row.path: row.stack_key for row in MOVED_FIELDS if row.stack_key and ": " not in row.stack_key
 }
 _MOVED_KINDS = frozenset(move.kind for move in MOVED)
+_SINCE_BY_FIELD = {row.path: row.since for row in MOVED_FIELDS if row.rule}
+_SINCE_BY_KIND = {row.kind: row.since for row in MOVED_FIELDS if row.kind in _MOVED_KINDS}
 _GENERATED_KINDS = {move.kind for move in FIELD_MAPPINGS} - OPTIONAL_KINDS | {"ResolverConfig"}
 _HOST_DNS = ("machine", "features", "hostDNS")
 _REPLACED = tuple(row for row in MOVED_FIELDS if row.kind and row.convert != "drop" and PATCH not in row.path)
@@ -162,14 +164,14 @@ def _hint_for(advice: Advice, entry: Entry) -> str:
 
 
 def _hint_for_older_contract(kind: str, entry: Entry) -> str:
-    """Return what to write instead of a document's key up to contract v1.13, or "" if no field corresponds to it."""
+    """Return what to write instead of a document's key under an older contract, or "" if no field corresponds to it."""
     field = v1alpha1_field_of(kind, entry.path)
     if field is None:
         return ""
     name, is_on = format_path(field), entry.text.lower() in TRUE_WORDS
     if field in _STACK_KEYS:
         return _stack_key(_STACK_KEYS[field])
-    if field[:2] in MACHINE_SECRET_PATHS or kind == "KubeFlannelCNIConfig":
+    if is_within(field, *MACHINE_SECRET_PATHS) or kind == "KubeFlannelCNIConfig":
         return "remove it"
     hints: Mapping[Path, str] = {
         ("cluster", "acceptedCAs"): f"use {name}, with each certificate in base64 as crt",
@@ -181,30 +183,41 @@ def _hint_for_older_contract(kind: str, entry: Entry) -> str:
 
 
 def check_contract_format(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject a setting in the wrong format for the contract: v1alpha1 fields up to v1.13, documents from v1.14."""
+    """Reject a setting in the wrong format: a field that the contract has moved, or a newer contract's document."""
+    if uses_documents(node_patches.topology.versions.contract):
+        yield from _declined_documents(node_patches)
+        yield from _moved_fields(node_patches)
+    yield from _newer_documents(node_patches)
+
+
+def _moved_fields(node_patches: NodePatches) -> Iterator[Finding]:
     contract = node_patches.topology.versions.contract
     declined = node_patches.topology.versions.without_defaults
-    if uses_documents(contract):
-        yield from _declined_documents(node_patches)
-        conflicting = {field: advice for field, advice in CONFLICTING.items() if _conflicts(node_patches, field)}
-        for table, problem in (
-            (REPLACED, "is replaced by a document"),
-            (REMOVED, "does not exist"),
-            (conflicting, "is not allowed"),
-        ):
-            for field, advice in table.items():
-                for part, entry in _entries_at(node_patches, field):
-                    if part_of(field) not in declined and (hint := _hint_for(advice, entry)):
-                        message = f"{format_path(field)} {problem} in contract {contract}"
-                        yield node_patches.finding(part, entry, message, _with_layer(hint, part))
-    elif uses_documents(node_patches.talos):  # otherwise, see unknown-kind
-        has_own_encryption = node_patches.topology.api_server.encryption == "custom"
-        kinds = _MOVED_KINDS - {ENCRYPTION_KIND} if has_own_encryption else _MOVED_KINDS
-        for part in node_patches.parts:
-            kind = part.document.kind
-            for entry in part.document.root.keys if kind in kinds else ():
-                if hint := _hint_for_older_contract(kind, entry):
-                    yield node_patches.finding(part, entry, f"{kind} cannot be used with contract {contract}", hint)
+    conflicting = {field: advice for field, advice in CONFLICTING.items() if _conflicts(node_patches, field)}
+    for table, problem in (
+        (REPLACED, "is replaced by a document"),
+        (REMOVED, "does not exist"),
+        (conflicting, "is not allowed"),
+    ):
+        for field, advice in table.items():
+            for part, entry in _entries_at(node_patches, field):
+                is_moved = _SINCE_BY_FIELD[field](contract) and part_of(field) not in declined
+                if is_moved and (hint := _hint_for(advice, entry)):
+                    message = f"{format_path(field)} {problem} in contract {contract}"
+                    yield node_patches.finding(part, entry, message, _with_layer(hint, part))
+
+
+def _newer_documents(node_patches: NodePatches) -> Iterator[Finding]:
+    """Yield the documents that the node's Talos has and the contract lacks. For the others, see unknown-kind."""
+    contract = node_patches.topology.versions.contract
+    kinds = {kind for kind, since in _SINCE_BY_KIND.items() if since(node_patches.talos) and not since(contract)}
+    if node_patches.topology.api_server.encryption == "custom":
+        kinds.discard(ENCRYPTION_KIND)
+    for part in node_patches.parts:
+        kind = part.document.kind
+        for entry in part.document.root.keys if kind in kinds else ():
+            if hint := _hint_for_older_contract(kind, entry):
+                yield node_patches.finding(part, entry, f"{kind} cannot be used with contract {contract}", hint)
 
 
 def _declined_documents(node_patches: NodePatches) -> Iterator[Finding]:
@@ -241,7 +254,7 @@ def _with_layer(hint: str, part: PatchPart) -> str:
 
 
 def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:
-    """Warn when a patch deletes a v1alpha1 section whose settings are in a separate document from contract v1.14."""
+    """Warn when a patch deletes a v1alpha1 section whose settings the contract keeps in a separate document."""
     contract = final.topology.versions.contract
     if not uses_documents(contract):
         return

@@ -186,12 +186,15 @@ def _worker_map_entries(node_patches: NodePatches, key: str) -> Iterator[tuple[P
 
 
 def check_worker_etcd(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject cluster.etcd in a worker's patches, even as a deletion, because Talos rejects it."""
+    """Reject etcd's settings in a worker's patches, even as a deletion, because Talos rejects them."""
     if node_patches.node.is_controlplane:
         return
     for part, entry in node_patches.fields(*_ETCD):
         message = "cluster.etcd is not allowed on a worker"
         yield node_patches.finding(part, entry, message, f"move it to {part.control_plane_place}")
+    for part in node_patches.of_kind("EtcdCAConfig", "EtcdMemberConfig"):
+        message = f"{part.document.kind} is not allowed on a worker"
+        yield node_patches.finding(part, None, message, f"move it to {part.control_plane_place}")
 
 
 def check_control_plane_settings(node_patches: NodePatches) -> Iterator[Finding]:

@@ -1,6 +1,6 @@
 """Convert the fields of a v1alpha1 document, or of a patch for one, to the documents of a contract.
 
-Covers Talos 1.10 to 1.14. ``MOVED_FIELDS`` says where each field goes, and names its conversion here.
+Covers Talos 1.10 to 1.15. ``MOVED_FIELDS`` says where each field goes, and names its conversion here.
 """
 
 import base64
@@ -9,7 +9,7 @@ import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import partial
+from functools import cache, partial
 from ipaddress import ip_interface
 from typing import Any
 
@@ -21,7 +21,6 @@ from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
-from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
 from talos_stacks.topology.links import vlan_name
@@ -235,9 +234,8 @@ class Move:
 
 def convert(values: Mapping[str, Any], contract: Contract) -> list[Move]:
     """Return a move for each field that the contract has a mechanical replacement for, in the order of ``values``."""
-    rules = _DOCUMENT_RULES if uses_documents(contract) else _HOSTNAME_RULES if uses_hostname_document(contract) else {}
     moves = []
-    for field, converter in rules.items():
+    for field, converter in _converters(contract).items():
         if field == "cluster.extraManifests.*" and get(values, "cluster", "extraManifestHeaders"):
             continue  # the headers apply only to the URLs in the field
         for path, value in all_at(values, *field.split(".")):
@@ -486,7 +484,9 @@ _CONVERSIONS: Mapping[str, _Conversion] = {
     "time": _time,
     "wipe": _wipe,
 }
-_DOCUMENT_RULES: Mapping[str, Converter] = {
-    row.field: partial(_CONVERSIONS[row.convert], row) for row in MOVED_FIELDS if row.convert
-}
-_HOSTNAME_RULES = {row.field: _DOCUMENT_RULES[row.field] for row in MOVED_FIELDS if row.kind == "HostnameConfig"}
+
+
+@cache
+def _converters(contract: Contract) -> Mapping[str, Converter]:
+    rows = (row for row in MOVED_FIELDS if row.convert and row.since(contract))
+    return {row.field: partial(_CONVERSIONS[row.convert], row) for row in rows}

@@ -1,7 +1,7 @@
 """Reduce a machine config to what it makes a node do, so that configs of different contracts can be compared.
 
 The result has the documents of the newest contract, with explicit defaults. A field without a document stays in the
-v1alpha1 document, so nothing escapes a comparison. Covers Talos 1.10 to 1.14.
+v1alpha1 document, so nothing escapes a comparison. Covers Talos 1.10 to 1.15.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,10 +21,11 @@ from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, kind_of, without_indexes
 from talos_stacks.machinery.base import AUDIT_POLICY, default_pod_network
 from talos_stacks.machinery.checks.cross_document import CONTROL_PLANE_KINDS
+from talos_stacks.machinery.documents import V1ALPHA1_KIND
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, encryption_config
 from talos_stacks.machinery.fields import SECRETBOX_KEY
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
-from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_etcd_documents, uses_hostname_document
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
 
@@ -44,6 +45,8 @@ _IMPLIED_FIELDS = {
     "cluster.discovery.enabled": False,
 }
 """What an omission means in a whole config. In a patch, it keeps the earlier value."""
+_ETCD = ("cluster", "etcd")
+_ETCD_MEMBER = "EtcdMemberConfig"
 _HOST_DNS = ("machine", "features", "hostDNS")
 _DEFAULTS: Mapping[str, Mapping[str, Any]] = {
     "BondConfig": {"updelay": 0, "downdelay": 0, "miimon": 0},
@@ -58,7 +61,8 @@ _DEFAULTS: Mapping[str, Mapping[str, Any]] = {
 _IDENTITY = """HostnameConfig KubeClusterConfig DiscoveryIdentityConfig KubeAPIServerCAConfig KubeAggregatorCAConfig
     KubeServiceAccountConfig:issuer KubeEtcdEncryptionConfig KubeAPIServerConfig:certExtraSANs
     KubeNetworkConfig:dnsDomain KubeNetworkConfig:podSubnets KubeNetworkConfig:serviceSubnets
-    machine.type machine.token machine.ca machine.acceptedCAs machine.certSANs cluster.token cluster.etcd.ca"""
+    machine.type machine.token machine.ca machine.acceptedCAs machine.certSANs cluster.token cluster.etcd.ca
+    EtcdCAConfig"""
 """The names, keys and certificates of a node and its cluster."""
 
 
@@ -67,13 +71,26 @@ def format_of(documents: Documents) -> Contract | None:
     return next((since.contract for kind, since in _FORMATS.items() if kind in documents), None)
 
 
-def format_for(contract: Contract) -> Contract | None:
+def _format_for(contract: Contract) -> Contract | None:
     """Return the result of ``format_of`` for the configs that a contract generates."""
     return next((since.contract for since in _FORMATS.values() if since(contract)), None)
 
 
+def has_older_format(documents: Documents, old: Contract, new: Contract) -> bool:
+    """Return whether a node's config has the format of contract ``old``, and would have another under ``new``."""
+    if _format_for(old) != _format_for(new):
+        return format_of(documents) == _format_for(old)
+    return uses_etcd_documents(new) and not uses_etcd_documents(old) and _has_etcd_fields(documents)
+
+
+def _has_etcd_fields(documents: Documents) -> bool:
+    return get(documents, MAIN, *_ETCD) is not None
+
+
 def in_same_format(old: Documents, new: Documents) -> tuple[Documents, Documents]:
     """Return two configs of a node in one format, so that a setting that only moves is no change."""
+    if _has_etcd_fields(old) != _has_etcd_fields(new):
+        old, new = _with_etcd_documents(old), _with_etcd_documents(new)
     formats = {format_of(old), format_of(new)}
     if len(formats) == 1:
         return old, new
@@ -82,7 +99,18 @@ def in_same_format(old: Documents, new: Documents) -> tuple[Documents, Documents
 
 
 def _without_behavior(documents: Documents) -> Documents:
-    return {title: values for title, values in meaning(documents).items() if title != BEHAVIOR}
+    return {title: values for title, values in meaning(documents, uses_documents.contract).items() if title != BEHAVIOR}
+
+
+def _with_etcd_documents(documents: Documents) -> Documents:
+    """Move only etcd's settings. Their form does not depend on that of the other settings."""
+    if not _has_etcd_fields(documents):
+        return documents
+    main = documents[MAIN]
+    moves = [move for move in conversion.convert(main, uses_etcd_documents.contract) if is_within(move.source, _ETCD)]
+    moved = {_ETCD_MEMBER: {}, **_documents_of(moves)}
+    etcd = {kind: {"apiVersion": V1ALPHA1_KIND, "kind": kind, **values} for kind, values in moved.items()}
+    return {**documents, MAIN: conversion.without_sources(main, moves), **etcd}
 
 
 def with_hostname_document(documents: Documents) -> Documents:
@@ -92,10 +120,10 @@ def with_hostname_document(documents: Documents) -> Documents:
     return {**documents, MAIN: _pruned(conversion.without_sources(main, moves)), "HostnameConfig": _hostname(documents)}
 
 
-def in_documents(documents: Documents, stays: Callable[[Path], bool] = lambda _: False) -> Meaning:
-    """Return a node's whole config in the newest format, without headers. ``stays`` selects fields that do not move."""
+def in_documents(documents: Documents, contract: Contract, stays: Callable[[Path], bool] = lambda _: False) -> Meaning:
+    """Return a whole config in a contract's format, without headers. ``stays`` selects fields that do not move."""
     main = with_implied_fields(documents)
-    moves = [move for move in conversion.convert(main, NEWEST_TALOS) if not stays(move.source)]
+    moves = [move for move in conversion.convert(main, contract) if not stays(move.source)]
     result = _documents_of(moves)
     for title, values in documents.items():
         own = {key: deep_copy(value) for key, value in values.items() if key not in ("apiVersion", "kind", "name")}
@@ -109,6 +137,8 @@ def in_documents(documents: Documents, stays: Callable[[Path], bool] = lambda _:
     if not _is_control_plane(documents):
         return {title: values for title, values in result.items() if kind_of(title) not in _IGNORED_BY_WORKERS}
     _complete_control_plane(result, documents)
+    if "EtcdCAConfig" in result and "EtcdCAConfig" not in documents:  # the fields always run a member
+        result.setdefault(_ETCD_MEMBER, {})
     if not stays(("cluster", "secretboxEncryptionSecret")):
         result.setdefault(ENCRYPTION_KIND, {"config": _encryption(result[MAIN].get("cluster") or {})})
     if not stays(("cluster", "apiServer")):
@@ -116,9 +146,9 @@ def in_documents(documents: Documents, stays: Callable[[Path], bool] = lambda _:
     return result
 
 
-def meaning(documents: Documents) -> Meaning:
+def meaning(documents: Documents, contract: Contract = NEWEST_TALOS) -> Meaning:
     """Return the canonical form of a node's whole config, on a Talos release that supports both compared contracts."""
-    result = in_documents(documents)
+    result = in_documents(documents, contract)
     result[BEHAVIOR] = {
         "ukiCmdline": "UnattendedInstallConfig" in documents
         or bool(get(documents, MAIN, "machine", "install", "grubUseUKICmdline")),

@@ -29,7 +29,7 @@ from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import MappingNode, ScalarNode, scalar_value
 from talos_stacks.machinery.yaml.spans import Comments, line_end, read_spans
 
-_REPLACEMENTS = {row.path: row.manual for row in MOVED_FIELDS if row.manual}
+_MANUAL = {row.path: row for row in MOVED_FIELDS if row.manual}
 WIPE = ("machine", "install", "wipe")
 _ALIAS = "a selector with busPath or permanentAddr: a LinkAliasConfig names only one link"
 _NOTE = "{# `talos-stacks raise-contract` removes the second form once no stack needs it. #}\n"
@@ -73,8 +73,7 @@ def _replacing_kinds(path: Path, contract: Contract) -> list[str]:
 def _rejected_fields(contract: Contract) -> tuple[tuple[Path, str], ...]:
     documents = base_documents("controlplane", "any", "https://any", "", placeholder_bundle(), contract)
     fields = [(field, document.kind) for document in documents for field in conflicting_fields(document.kind)]
-    if uses_documents(contract):
-        fields += [(row.path, row.kind) for row in MOVED_FIELDS if row.rule and row.kind]
+    fields += [(row.path, row.kind) for row in MOVED_FIELDS if row.rule and row.kind and row.since(contract)]
     return tuple(fields)
 
 
@@ -90,9 +89,9 @@ def manual_steps(
         if is_moved or PATCH in path or value in (None, {}, []):
             continue
         kinds = _replacing_kinds(path, contract)
-        known_field = next((field for field in _REPLACEMENTS if is_within(path, field)), None)
-        if known_field:
-            steps.append(ManualStep(known_field, _REPLACEMENTS[known_field], is_required=bool(kinds)))
+        known = next((row for row in _MANUAL.values() if is_within(path, row.path) and row.since(contract)), None)
+        if known:
+            steps.append(ManualStep(known.path, known.manual, is_required=bool(kinds)))
         elif kinds:
             steps.append(ManualStep(path[:3], f"a key in a {join_names(kinds, conjunction='or')}"))
     return list(dict.fromkeys(steps))
@@ -104,7 +103,7 @@ def _lossy_fields(values: Mapping[str, Any], *, has_proxy: bool) -> Iterator[Man
     if has_proxy:
         yield from _moved_flags(values, "proxy")
     if get(values, *WIPE) is True:  # a patch that sets it also resets the selector
-        yield ManualStep(WIPE, _REPLACEMENTS[WIPE])
+        yield ManualStep(WIPE, _MANUAL[WIPE].manual)
     link_selectors = all_at(values, *INTERFACES, "*", "deviceSelector")
     bond_selectors = all_at(values, *INTERFACES, "*", "bond", "deviceSelectors", "*")
     for path, selector in (*link_selectors, *bond_selectors):

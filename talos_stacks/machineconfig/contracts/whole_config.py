@@ -73,7 +73,8 @@ def carry_over(
 def _in_format(config: Documents, contract: Contract, stays: Callable[[Path], bool]) -> Documents:
     if not uses_hostname_document(contract):
         return config
-    documents = dict(in_documents(config, stays) if uses_documents(contract) else with_hostname_document(config))
+    moved = in_documents(config, contract, stays) if uses_documents(contract) else with_hostname_document(config)
+    documents = dict(moved)
     hostname = documents.pop("HostnameConfig")
     if hostname.get("auto") != "talos-addr":  # which Talos does without the document
         documents["HostnameConfig"] = {"auto": "off", **hostname}

@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machineconfig.link_settings import as_documents, as_interfaces, bond_members, bond_settings
 from talos_stacks.machineconfig.schematic import installer_of
 from talos_stacks.machinery.base import ANONYMOUS_AUTH
-from talos_stacks.machinery.releases.talos_features import uses_documents, uses_hostname_document
+from talos_stacks.machinery.releases.talos_features import uses_documents, uses_etcd_documents, uses_hostname_document
 from talos_stacks.topology import Disk, Link, LocalVolume, Node, Site, SizedDisk, Topology
 from talos_stacks.topology.disks import SlottedDisk
 from talos_stacks.topology.links import vlan_name
@@ -48,6 +48,11 @@ class NodeFacts:
     def in_documents(self) -> bool:
         """Whether the contract uses documents, such as KubeletConfig, in place of v1alpha1 fields."""
         return uses_documents(self.topology.versions.contract)
+
+    @property
+    def etcd_in_documents(self) -> bool:
+        """Whether the contract uses EtcdCAConfig and EtcdMemberConfig in place of cluster.etcd."""
+        return uses_etcd_documents(self.topology.versions.contract)
 
     @cached_property
     def has_link_documents(self) -> bool:
