@@ -20,12 +20,13 @@ _NAMES_BY_TYPE = {
         nodeStatusUpdateFrequency runtimeRequestTimeout shutdownGracePeriod shutdownGracePeriodCriticalPods
         streamingConnectionIdleTimeout syncFrequency volumeStatsAggPeriod""",
     "a string": """
-        address apiVersion cgroupDriver cgroupRoot clusterDomain configMapAndSecretChangeDetectionStrategy
-        containerLogMaxSize containerRuntimeEndpoint contentType cpuManagerPolicy hairpinMode healthzBindAddress
-        imagePullCredentialsVerificationPolicy imageServiceEndpoint kind kubeReservedCgroup kubeletCgroups
-        memoryManagerPolicy memoryReservationPolicy podCIDR podLogsDir providerID reservedSystemCPUs resolvConf
-        showHiddenMetricsForVersion staticPodPath staticPodURL systemCgroups systemReservedCgroup tlsCertFile
-        tlsMinVersion tlsPrivateKeyFile topologyManagerPolicy topologyManagerScope volumePluginDir""",
+        address apiVersion cgroupDriver cgroupRoot clientCertificateKeyAlgorithm clusterDomain
+        configMapAndSecretChangeDetectionStrategy containerLogMaxSize containerRuntimeEndpoint contentType
+        cpuManagerPolicy hairpinMode healthzBindAddress imagePullCredentialsVerificationPolicy imageServiceEndpoint
+        kind kubeReservedCgroup kubeletCgroups memoryManagerPolicy memoryReservationPolicy podCIDR podLogsDir
+        providerID reservedSystemCPUs resolvConf serverCertificateKeyAlgorithm showHiddenMetricsForVersion
+        staticPodPath staticPodURL systemCgroups systemReservedCgroup tlsCertFile tlsMinVersion tlsPrivateKeyFile
+        topologyManagerPolicy topologyManagerScope volumePluginDir""",
     "a map of strings": """
         cpuManagerPolicyOptions defaultPodSysctls evictionHard evictionMinimumReclaim evictionSoft
         evictionSoftGracePeriod kubeReserved qosReserved systemReserved topologyManagerPolicyOptions""",
@@ -36,7 +37,7 @@ _NAMES_BY_TYPE = {
         userNamespaces""",
 }
 KUBELET_SETTINGS = {name: expected for expected, names in _NAMES_BY_TYPE.items() for name in names.split()}
-"""The expected type of each setting in Kubernetes 1.31 to 1.37."""
+"""The expected type of each setting in Kubernetes 1.31 to 1.38."""
 
 
 def has_expected_type(value: Any, expected: str) -> bool:

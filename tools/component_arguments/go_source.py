@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
+from typing import Any
 
 from talos_stacks.machinery.releases.versions import Contract, read_contract
 
@@ -40,13 +41,26 @@ class Module:
 
 @cache
 def download(path: str, minor: str) -> Module:
-    """Download the newest release of a module's minor version, such as ``v1.35``."""
-    command = ["go", "mod", "download", "-json", f"{path}@{minor}"]
-    result = subprocess.run(command, capture_output=True, text=True, check=False, cwd=tempfile.gettempdir())
-    module = json.loads(result.stdout or "{}")
-    if "Dir" not in module:
-        raise SourceError(f"cannot download {path}@{minor}: {module.get('Error') or result.stderr}")
+    """Download the newest release of a module's minor version, such as ``v1.35``.
+
+    If the module proxy lists no release of it yet, download the newest prerelease.
+    """
+    listed = _run_go("list", "-m", "-versions", "-json", path).get("Versions", [])
+    versions = [version for version in listed if version.startswith(f"{minor}.")]
+    if not versions:
+        raise SourceError(f"the module proxy lists no version {minor} of {path}")
+    releases = [version for version in versions if "-" not in version]
+    module = _run_go("mod", "download", "-json", f"{path}@{(releases or versions)[-1]}")
     return Module(module["Version"], Path(module["Dir"]))
+
+
+def _run_go(*arguments: str) -> dict[str, Any]:
+    command = ["go", *arguments]
+    result = subprocess.run(command, capture_output=True, text=True, check=False, cwd=tempfile.gettempdir())
+    answer: dict[str, Any] = json.loads(result.stdout or "{}")
+    if result.returncode:
+        raise SourceError(f"`{' '.join(command)}` failed: {answer.get('Error') or result.stderr}")
+    return answer
 
 
 @cache

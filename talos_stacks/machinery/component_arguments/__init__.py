@@ -12,7 +12,7 @@ from functools import cache
 from pkgutil import get_data
 from typing import Any
 
-from talos_stacks.machinery.releases.versions import Contract, Version, read_contract, read_version
+from talos_stacks.machinery.releases.versions import Contract, Version, parse_tag, read_contract
 
 FLAG, GATE, PLUGIN = "flag", "feature gate", "admission plugin"
 _STANDALONE = ("etcd", "flannel")
@@ -83,7 +83,7 @@ class Table:
 def table_of(component: str, kind: str) -> Table:
     """Return a component's table of flags, feature gates or admission plugins."""
     project = _load(component if component in _STANDALONE else "kubernetes")
-    releases = {release.contract: release for release in map(read_version, project["releases"]) if release}
+    releases = {release.contract: release for release in map(parse_tag, project["releases"]) if release}
     return Table(releases, project.get(component if kind == FLAG else kind, {}))
 
 
