@@ -237,7 +237,16 @@ def test_existing_stack_is_replaced_only_with_force(run: Run, tmp_path: Path) ->
 def test_unknown_key_is_rejected(answer: str, message: str, run: Run) -> None:
     code, _, err = run("new", "mine", "--platform", "proxmox", "--set", answer)
     assert code == 1
-    assert err.startswith(f"error: {message}") and "valid keys: apiServer.loadBalancers, controlplanes," in err
+    assert err.startswith(f"error: {message}") and "valid keys: controlplanes, name," in err
+    assert "platform.datastore" in err and "platform.authUrl" not in err
+
+
+@pytest.mark.parametrize("platform", PLATFORMS)
+def test_nameservers_can_be_set_on_every_platform(platform: str, run: Run) -> None:
+    code, _, err = run("new", "mine", *arguments(platform, **{"network.nameservers": "9.9.9.9,192.0.2.53"}))
+    assert (code, err) == (0, "")
+    cluster = yaml.safe_load(Path("mine/Pulumi.mine.yaml").read_text())["config"][CLUSTER_KEY]
+    assert cluster["network"]["nameservers"] == ["9.9.9.9", "192.0.2.53"]
 
 
 def test_non_empty_folder_is_rejected(run: Run, tmp_path: Path) -> None:

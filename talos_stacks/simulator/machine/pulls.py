@@ -90,6 +90,8 @@ def _request_error(session: BootContext, image: str) -> str:
     errors = [_host_error(session, host, is_mirror=host != registry) for host in hosts]
     reference = ImageRef.parse(image)
     path = f"{reference.repository.partition('/')[2]}/manifests/{reference.digest or reference.tag}"
+    if hosts[0] != registry:  # containerd: addNamespace in core/remotes/docker/resolver.go
+        path += f"?ns={registry}"
     return f'Head "https://{hosts[0]}/v2/{path}": {errors[0]}' if all(errors) else ""
 
 

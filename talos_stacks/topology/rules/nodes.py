@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from itertools import combinations, product
 
+from pydantic.alias_generators import to_camel
+
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, plural
 from talos_stacks.topology.addresses import overlap
 from talos_stacks.topology.network import is_on_link
@@ -57,12 +59,16 @@ def check_accept_quorum_loss(topology: Topology) -> Iterator[Finding]:
 def check_built_in_roles(topology: Topology) -> Iterator[Finding]:
     """Allow only ``labels`` and ``nodes`` in the entry of a built-in role, and ``workersAtOnce`` for workers."""
     for name, role in topology.roles.items():
-        if name == "controlplane" and role.model_fields_set - {"labels", "nodes"}:
-            message = "is a built-in role whose nodes always change one at a time"
-            yield Finding.at(("roles", name), name, message, "set only labels and nodes, or use another name")
-        elif name in ROLES and role.model_fields_set - {"labels", "nodes", "workers_at_once"}:
-            hint = "set only labels, nodes and workersAtOnce, or use another name"
-            yield Finding.at(("roles", name), name, "is a built-in role", hint)
+        if name not in ROLES:
+            continue
+        for key in sorted(map(to_camel, role.model_fields_set - {"labels", "nodes"})):
+            path = ("roles", name, key)
+            if key != "workersAtOnce":
+                hint = "remove it, or give these nodes a role with another name"
+                yield Finding.at(path, NOTHING, f"cannot be set for the built-in role {name}", hint)
+            elif name == "controlplane":
+                message = "does not apply to control plane nodes, which always change one at a time"
+                yield Finding.at(path, NOTHING, message, "remove it")
 
 
 def check_role_labels(topology: Topology) -> Iterator[Finding]:

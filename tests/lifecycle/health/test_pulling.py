@@ -49,6 +49,13 @@ def test_cause_is_quoted_with_the_key_that_repairs_it(cause, key):
     assert key in failure.hint and failure.needs_repair
 
 
+@pytest.mark.parametrize("problem", ["connect: connection refused", "i/o timeout"])
+def test_mirror_that_does_not_answer_is_named_for_repair(problem):
+    request = 'Head "https://me:***@mirror.example:5000/v2/etcd/manifests/v3.6.5?ns=registry.k8s.io"'
+    failure = FailedPull.of("10.0.0.1", "etcd", IMAGE, error_of(f"{request}: dial tcp 192.0.2.1:5000: {problem}"))
+    assert failure.hint.startswith("repair the mirror mirror.example:5000 ") and failure.needs_repair
+
+
 def test_error_of_the_registrys_server_needs_no_repair_and_shows_no_signed_url():
     cause = "unexpected status from GET request to https://cdn.example/layer?signature=s3cret 503 Service Unavailable"
     failure = FailedPull.of("10.0.0.1", "etcd", IMAGE, error_of(cause))

@@ -196,11 +196,13 @@ def _warn_of_unused(given: Answers, answers: Answers) -> None:
 
 def _command_line_answers(options: NewOptions) -> dict[str, str]:
     """Return the values of --set and --platform. Raises CliError for an unknown key or conflicting values."""
-    keys = all_keys()
     kinds = filter(None, (options.platform, options.discover and "bare-metal"))
-    answers = _parse_assignments([*options.answers, *(f"platform.kind={kind}" for kind in kinds)], keys)
+    assignments = [*options.answers, *(f"platform.kind={kind}" for kind in kinds)]
+    platforms = (text.removeprefix("platform.kind=") for text in assignments if text.startswith("platform.kind="))
+    keys = all_keys(next(platforms, ""))
+    answers = _parse_assignments(assignments, keys)
     for key in answers:
-        if key not in keys:
+        if key not in all_keys():
             raise CliError(
                 f"{key}: unknown key for --set{did_you_mean(key, keys)}; set other keys in the stack file that `new`"
                 f" writes; valid keys: {', '.join(sorted(keys))}"

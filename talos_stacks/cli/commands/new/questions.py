@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network, ip_network
+from itertools import chain
 from typing import Any, TypeAlias
 
 from talos_stacks.core.console import terminal_clock
@@ -154,6 +155,10 @@ _COMMON = (
 )
 _GATEWAY = Question("network.gateway", "the subnet's gateway", _default_gateway)
 _VIP = Question("network.vip", "a free address in the subnet for the Kubernetes API VIP")
+_NAMESERVERS = Question(
+    "network.nameservers", "the DNS servers of the nodes", parse=split_words, validate=_validate_addresses
+)
+"""Only OpenStack prompts for it. The other platforms have a default, which --set can replace."""
 _EXTERNAL_NETWORK = Question(
     "platform.externalNetwork", "the ID of the external network (`openstack network list --external`)"
 )
@@ -208,12 +213,8 @@ _BY_PLATFORM = {
         Question("platform.region", "the region", _constant("RegionOne")),
         Question("platform.applicationCredential", "the ID of an application credential"),
         Question("nodes.flavor", "the server flavor", _constant("m1.large")),
-        Question(
-            "network.nameservers",
-            "the DNS servers of the nodes (a Neutron router is none)",
-            _constant("1.1.1.1 8.8.8.8"),
-            split_words,
-            _validate_addresses,
+        replace(
+            _NAMESERVERS, text=f"{_NAMESERVERS.text} (a Neutron router is none)", default=_constant("1.1.1.1 8.8.8.8")
         ),
         Question(
             RUNS_FROM,
@@ -253,9 +254,11 @@ _PLATFORM = Question("platform.kind", f"the platform ({', '.join(PLATFORMS)})", 
 
 def questions(answers: Answers) -> tuple[Question, ...]:
     """Return the questions. Most of them depend on the platform."""
-    usual = (_PLATFORM, *_COMMON, *_BY_PLATFORM.get(answers.get("platform.kind", ""), ()))
+    usual: tuple[Question, ...] = (_PLATFORM, *_COMMON, *_BY_PLATFORM.get(answers.get("platform.kind", ""), ()))
     if answers.get("platform.kind") == "openstack":
         return (*usual, *_OPENSTACK_ACCESS.get(answers.get(RUNS_FROM) or _default_position(answers), ()))
+    if answers.get(_NAMESERVERS.key):
+        usual += (_NAMESERVERS,)
     if answers.get("platform.kind") == "scaleway" and _has_port_forwards(answers):
         return (*usual, _OPERATORS)
     if FOUND not in answers:
@@ -268,10 +271,12 @@ def questions(answers: Answers) -> tuple[Question, ...]:
     return tuple(replace(it, **changes.get(it.key, {})) for it in usual if it.key not in DISCOVERED_KEYS)
 
 
-def all_keys() -> set[str]:
-    keys = {_PLATFORM.key}
-    for group in (_COMMON, *_BY_PLATFORM.values(), *_OPENSTACK_ACCESS.values()):
-        keys.update(question.key for question in group)
+def all_keys(platform: str = "") -> set[str]:
+    """Return the keys that --set takes on a platform, or on any platform if it is not known."""
+    further = {"openstack": tuple(chain(*_OPENSTACK_ACCESS.values())), "scaleway": (_OPERATORS,)}
+    keys = {question.key for question in (_PLATFORM, _NAMESERVERS, *_COMMON)}
+    for kind in [platform] if platform in _BY_PLATFORM else _BY_PLATFORM:
+        keys.update(question.key for question in (*_BY_PLATFORM[kind], *further.get(kind, ())))
     return keys
 
 
@@ -410,7 +415,7 @@ def _add_derived_values(cluster: dict[str, Any]) -> None:
         if cluster["platform"]["talosApi"]["open"]:
             cluster["platform"]["kubernetesApi"] = {"open": True}
     elif kind != "openstack":
-        cluster["network"]["nameservers"] = [cluster["network"]["gateway"]]
+        cluster["network"].setdefault("nameservers", [cluster["network"]["gateway"]])
     elif "gateway" in cluster["platform"]:
         cluster["platform"]["talosApi"] = {"open": True}
     if "firewall" in cluster:  # An update calls the Kubernetes API too.
