@@ -76,6 +76,8 @@ lacks_official_installer = Since(14)
 """The installer is published only through the Image Factory."""
 manages_etcd_feature_gates = Since(14)
 """Talos sets feature gates instead of etcd's experimental flags, and manages further flags such as the TLS version."""
+marks_trustd_certificates = Since(15)
+"""trustd's certificate has the extended key usage that ``trustdCheckExtKeyUsage`` makes a worker require."""
 never_reboots_to_apply = Since(14)
 reads_newer_toml = Since(14)
 """The TOML parser for containerd's config may accept TOML 1.1."""
