@@ -44,6 +44,8 @@ uses_uki_cmdline = Since(12)
 omits_empty_network = Since(13)
 uses_documents = Since(14)
 """Most settings are documents rather than fields of ``machine`` or ``cluster``. From this release on, they can be."""
+has_resource_documents = Since(15)
+"""A DiskSMARTConfig and a WorkloadResourceConfig are generated, with `readinessCheck` and `trustdCheckExtKeyUsage`."""
 uses_etcd_documents = Since(15)
 """``cluster.etcd`` is an EtcdCAConfig and an EtcdMemberConfig. From this release on, it can be."""
 uses_p384_keys = Since(15)
@@ -103,6 +105,8 @@ keeps_omitted_values = Since(14, 5)
 merges_addresses = Since(14)
 merges_sequentially = Since(14)
 """A patch's documents are merged one at a time, and deleting an absent document is a no-op."""
+uses_json_v2 = Since(15)
+"""Talos is built with Go 1.27, whose encoding/json accepts maps with other keys than strings."""
 rejects_merge_keys = Since(14)
 """``<<`` does not merge into a map of strings."""
 rejects_null_items = Since(14)
