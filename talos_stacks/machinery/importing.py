@@ -14,7 +14,17 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem, YamlSyntaxError
-from talos_stacks.machinery.pem import PemError, convert_certificate, convert_key, pem_label, read_key
+from talos_stacks.machinery.pem import (
+    ML_DSA_HINT,
+    ML_DSA_PROBLEM,
+    PemError,
+    convert_certificate,
+    convert_key,
+    is_ml_dsa,
+    pem_label,
+    read_key,
+)
+from talos_stacks.machinery.releases.talos_features import uses_etcd_documents
 from talos_stacks.machinery.secrets import (
     KEY_PAIR_NAMES,
     KEY_WITHOUT_CERTIFICATE,
@@ -28,6 +38,13 @@ from talos_stacks.machinery.secrets import (
 _SERVER_AND_CLIENT = {ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH}
 _EXPIRY_WARNING_PERIOD = timedelta(days=365)
 """A CA that expires within this period gets a warning, because a rotation needs planning."""
+_RENEWAL_HINTS = {
+    "os": "replace it before then with `talos-stacks rotate-ca talos`",
+    "k8s": "replace it before then with `talos-stacks rotate-ca kubernetes`",
+    "etcd": "replace it before then with `talos-stacks rotate-ca etcd`, which needs Talos"
+    f" {uses_etcd_documents.contract} and that contract (docs/how-to/secrets.md#rotate-the-etcd-ca)",
+    "k8s_aggregator": "no command replaces this CA, and aggregated APIs such as metrics-server stop working without it",
+}
 
 SECRETS_YAML_PATHS: Mapping[str, str] = {
     **{attribute: ".".join(path) for attribute, path in STRING_PATHS.items()},
@@ -161,6 +178,10 @@ def _convert_pair(attribute: str, pair: KeyPair, locations: Mapping[str, str], e
             errors.append(secrets_finding(locations[f"{attribute}.{part}"], str(error), error.hint))
             return ""
 
+    if is_ml_dsa(pair.crt):
+        hint = f"{ML_DSA_HINT}, and read the secrets again" if attribute == "os" else "use an ECDSA or RSA CA"
+        errors.append(secrets_finding(locations[f"{attribute}.crt"], ML_DSA_PROBLEM, hint))
+        return KeyPair("", "")
     return KeyPair(convert_part("crt", convert_certificate), convert_part("key", convert_key))
 
 
@@ -184,7 +205,7 @@ def _check_expiry(
         end = x509.load_pem_x509_certificate(pair.crt.encode()).not_valid_after_utc
         if moment < end < moment + _EXPIRY_WARNING_PERIOD:
             message = f"expires on {end:%Y-%m-%d}, within a year"
-            yield secrets_finding(locations[f"{name}.crt"], message, "plan to rotate this CA")
+            yield secrets_finding(locations[f"{name}.crt"], message, _RENEWAL_HINTS[name])
 
 
 def _check_shared_talos_ca(authorities: Mapping[str, KeyPair], locations: Mapping[str, str]) -> Iterator[Finding]:

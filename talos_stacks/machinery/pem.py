@@ -1,7 +1,9 @@
 """Read and write Talos's PEM format, whose header names the key type, and convert PEM from other tools to it."""
 
 import base64
+import hashlib
 import re
+from collections.abc import Iterable
 from functools import lru_cache
 
 from cryptography import x509
@@ -25,6 +27,10 @@ _KINDS: dict[str, type] = {
 _CURVES = (ec.SECP256R1, ec.SECP384R1, ec.SECP521R1)
 _MIN_RSA_BITS = 2048
 _ROTATE_HINT = "replace the key on the source cluster first"
+_ML_DSA = frozenset(x509.ObjectIdentifier(f"2.16.840.1.101.3.4.3.{number}") for number in (17, 18, 19))
+"""ML-DSA-44, ML-DSA-65 and ML-DSA-87, from RFC 9881."""
+ML_DSA_PROBLEM = "has a post-quantum ML-DSA key, which the Talos provider for Pulumi cannot use"
+ML_DSA_HINT = "change the Talos CA to ECDSA with `talosctl rotate-ca --with-pqc=false --dry-run=false`"
 _BLOCK = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----\n.*?\n-----END \1-----", re.DOTALL)
 
 
@@ -79,6 +85,25 @@ def certificate_problem(text: str) -> str:
     except ValueError:
         return "is not a valid certificate: it cannot be parsed"
     return ""
+
+
+def is_ml_dsa(certificate: str) -> bool:
+    """Return whether a text is a PEM certificate for an ML-DSA key."""
+    try:
+        parsed = x509.load_pem_x509_certificate(certificate.encode(errors="surrogateescape"))
+    except ValueError:
+        return False
+    return parsed.public_key_algorithm_oid in _ML_DSA
+
+
+def fingerprint(certificates: Iterable[str]) -> str:
+    """Return the digest by which Talos names a set of PEM certificates. Raises ValueError if one is not base64.
+
+    It is the SHA-256 of their distinct SHA-256 digests in ascending order. Source: pkg/machinery/pemutils.
+    """
+    bodies = ("".join(block.splitlines()[1:-1]) for text in certificates for block in _blocks(text))
+    digests = {hashlib.sha256(base64.b64decode(body)).digest() for body in bodies}
+    return hashlib.sha256(b"".join(sorted(digests))).hexdigest()
 
 
 def blocks_problem(text: str, kind: str = "") -> str:

@@ -2,7 +2,7 @@
 
 import base64
 import secrets
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
@@ -15,7 +15,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pem import PrivateKey, read_key, write_key
-from talos_stacks.machinery.releases.talos_features import uses_rsa_service_account_key
+from talos_stacks.machinery.releases.talos_features import uses_p384_keys, uses_rsa_service_account_key
 from talos_stacks.machinery.secrets import Bundle, KeyPair
 
 SERVER_AUTH, CLIENT_AUTH = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
@@ -23,9 +23,15 @@ CA_LIFETIME = timedelta(hours=87600)
 CLIENT_LIFETIME = timedelta(hours=8760)
 _LETTERS = "0123456789abcdefghijklmnopqrstuvwxyz"
 _RSA_BITS = 4096
+_DEFAULT_CONTRACT = "v1.13"
+_CURVE_DIGESTS: Mapping[int, hashes.SHA256 | hashes.SHA384 | hashes.SHA512] = {
+    384: hashes.SHA384(),
+    521: hashes.SHA512(),
+}
+"""The digest that Go signs with, by the size of the curve. Other curves and RSA use SHA-256."""
 
 
-def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) -> Bundle:
+def generate_secrets(talos_version: str = _DEFAULT_CONTRACT, now: datetime | None = None) -> Bundle:
     """Generate new secrets for a version contract. The service account's RSA key can take a few seconds."""
     moment = now or datetime.now(UTC)
     is_legacy = not uses_rsa_service_account_key(contract_of(talos_version))
@@ -38,20 +44,37 @@ def generate_secrets(talos_version: str = "v1.13", now: datetime | None = None) 
         bootstrap_token=new_token(),
         trustd_token=new_token(),
         secretbox_encryption_secret=base64.b64encode(secrets.token_bytes(32)).decode(),
-        etcd=create_ca(ec.generate_private_key(ec.SECP256R1()), moment, organization="etcd"),
-        k8s=generate_kubernetes_ca(moment),
-        k8s_aggregator=create_ca(ec.generate_private_key(ec.SECP256R1()), moment),
+        etcd=generate_etcd_ca(moment, talos_version),
+        k8s=generate_kubernetes_ca(moment, talos_version),
+        k8s_aggregator=create_ca(_generate_ecdsa_key(talos_version), moment),
         k8s_service_account=KeyPair("", write_key(service_account)),
-        os=generate_talos_ca(moment),
+        os=generate_talos_ca(moment, talos_version),
     )
 
 
-def generate_talos_ca(now: datetime) -> KeyPair:
-    return create_ca(ed25519.Ed25519PrivateKey.generate(), now, organization="talos")
+def generate_talos_ca(now: datetime, contract: str = _DEFAULT_CONTRACT, replaced: KeyPair | None = None) -> KeyPair:
+    """Generate a Talos CA. As in talosctl, it keeps the key type of a ``replaced`` CA, unless that is Ed25519."""
+    old_key = read_key(replaced.key) if replaced else None
+    key: PrivateKey
+    if old_key and not isinstance(old_key, ed25519.Ed25519PrivateKey):
+        key = _generate_key_like(old_key)
+    elif uses_p384_keys(contract_of(contract)):
+        key = _generate_ecdsa_key(contract)
+    else:
+        key = ed25519.Ed25519PrivateKey.generate()
+    return create_ca(key, now, organization="talos")
 
 
-def generate_kubernetes_ca(now: datetime) -> KeyPair:
-    return create_ca(ec.generate_private_key(ec.SECP256R1()), now, organization="kubernetes")
+def generate_kubernetes_ca(now: datetime, contract: str = _DEFAULT_CONTRACT) -> KeyPair:
+    return create_ca(_generate_ecdsa_key(contract), now, organization="kubernetes")
+
+
+def generate_etcd_ca(now: datetime, contract: str = _DEFAULT_CONTRACT) -> KeyPair:
+    return create_ca(_generate_ecdsa_key(contract), now, organization="etcd")
+
+
+def _generate_ecdsa_key(contract: str) -> ec.EllipticCurvePrivateKey:
+    return ec.generate_private_key(ec.SECP384R1() if uses_p384_keys(contract_of(contract)) else ec.SECP256R1())
 
 
 def is_talos_kubernetes_ca(ca: KeyPair) -> bool:
@@ -128,7 +151,7 @@ def _generate_key_like(key: PrivateKey) -> PrivateKey:
         return ed25519.Ed25519PrivateKey.generate()
     if isinstance(key, rsa.RSAPrivateKey):
         return rsa.generate_private_key(65537, _RSA_BITS)
-    return ec.generate_private_key(ec.SECP256R1())
+    return ec.generate_private_key(key.curve)
 
 
 def _builder(
@@ -160,5 +183,7 @@ def _key_usage(signs_certificates: bool) -> x509.KeyUsage:
 
 
 def _sign(builder: x509.CertificateBuilder, key: PrivateKey) -> str:
-    algorithm = None if isinstance(key, ed25519.Ed25519PrivateKey) else hashes.SHA256()
+    algorithm = None
+    if not isinstance(key, ed25519.Ed25519PrivateKey):
+        algorithm = _CURVE_DIGESTS.get(key.key_size, hashes.SHA256())
     return builder.sign(key, algorithm).public_bytes(Encoding.PEM).decode()

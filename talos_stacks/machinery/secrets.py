@@ -11,7 +11,7 @@ from typing import Any
 
 from talos_stacks.core.secrets.masking import add_secrets
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem
-from talos_stacks.machinery.pem import certificate_problem, key_problem
+from talos_stacks.machinery.pem import ML_DSA_PROBLEM, certificate_problem, is_ml_dsa, key_problem
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
@@ -84,7 +84,9 @@ def read_secrets_yaml(text: str) -> Bundle:
     bundle = read_tree(document, problems)
     for attribute, name in KEY_PAIR_NAMES.items():
         pair: KeyPair = getattr(bundle, attribute)
-        if pair.key and (problem := key_problem(pair.key)):
+        if is_ml_dsa(pair.crt):
+            problems.append(ConfigProblem(f"certs.{name}.crt {ML_DSA_PROBLEM}", ("certs", name, "crt")))
+        elif pair.key and (problem := key_problem(pair.key)):
             problems.append(ConfigProblem(f"certs.{name}.key {problem}", ("certs", name, "key")))
         if pair.crt and (problem := certificate_problem(pair.crt)):
             problems.append(ConfigProblem(f"certs.{name}.crt {problem}", ("certs", name, "crt")))

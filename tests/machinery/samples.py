@@ -7,8 +7,8 @@ from typing import Any
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
-from cryptography.hazmat.primitives.serialization import Encoding
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, mldsa, rsa
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.pem import write_key
@@ -44,6 +44,25 @@ def make_ca(
     signer = issuer or subject_key
     algorithm = None if isinstance(signer, ed25519.Ed25519PrivateKey) else hashes.SHA256()
     return KeyPair(builder.sign(signer, algorithm).public_bytes(Encoding.PEM).decode(), write_key(subject_key))
+
+
+def make_ml_dsa_ca() -> KeyPair:
+    """Return a CA like that of `talosctl gen secrets --with-pqc`. cryptography signs no certificate with such a key."""
+
+    def der(tag: int, *parts: bytes) -> bytes:
+        body = b"".join(parts)
+        size = len(body).to_bytes((len(body).bit_length() + 7) // 8)
+        return bytes([tag]) + (size if len(body) < 128 else bytes([128 + len(size)]) + size) + body
+
+    key = mldsa.MLDSA65PrivateKey.generate()
+    algorithm = der(0x30, der(6, bytes.fromhex("608648016503040312")))
+    name = x509.Name([x509.NameAttribute(x509.NameOID.ORGANIZATION_NAME, "talos")]).public_bytes()
+    validity = der(0x30, *(der(0x17, f"{time:%y%m%d%H%M%SZ}".encode()) for time in (NOW, NOW + 10 * YEAR)))
+    public = key.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
+    signed = der(0x30, der(0xA0, der(2, b"\2")), der(2, b"\7"), algorithm, name, validity, name, public)
+    certificate = x509.load_der_x509_certificate(der(0x30, signed, algorithm, der(3, b"\0", key.sign(signed))))
+    private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+    return KeyPair(certificate.public_bytes(Encoding.PEM).decode(), private.decode())
 
 
 def encoded(text: str) -> str:

@@ -15,6 +15,7 @@ from talos_stacks.clients.talos.pool import answers_anonymously
 from talos_stacks.core.errors import CliError
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.clients import certificate_expiry
+from talos_stacks.machinery.pem import ML_DSA_HINT, ML_DSA_PROBLEM, is_ml_dsa
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology import Node
 
@@ -81,6 +82,8 @@ def read_talosconfig(path: Path) -> Credentials:
         raise CliError(f"{path}: {error.strerror}") from None
     except (ConfigError, LookupError, TypeError, ValueError, binascii.Error):
         raise CliError(f"{path} is not a talosconfig with a current context, a ca, a crt and a key") from None
+    if is_ml_dsa(credentials.ca.decode(errors="replace")):
+        raise CliError(f"{path}: its CA {ML_DSA_PROBLEM}; {ML_DSA_HINT}, and use the talosconfig which that writes")
     with suppress(ValueError):  # The client says what is wrong with a certificate that cannot be parsed.
         _require_unexpired(path, credentials.crt.decode())
     return credentials

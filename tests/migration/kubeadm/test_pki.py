@@ -14,7 +14,7 @@ from talos_stacks.machinery.pem import read_key, write_key
 from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki
-from tests.machinery.samples import NOW, YEAR
+from tests.machinery.samples import NOW, YEAR, make_ca, make_ml_dsa_ca
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, public
 from tests.migration.kubeadm.invalid_pki import INVALID_PKI, Files, ca
 
@@ -104,6 +104,28 @@ def test_ca_expiring_within_a_year_gives_warning(good: Files) -> None:
     end = NOW + timedelta(days=20)
     (warning,) = import_pki({**good, **ca(end=end)}, TOKEN).warnings
     assert warning.message == f"ca.crt expires on {end:%Y-%m-%d}, within a year"
+
+
+@pytest.mark.parametrize(
+    ("name", "hint"),
+    [
+        ("ca", "`talos-stacks rotate-ca kubernetes`"),
+        ("etcd/ca", "`talos-stacks rotate-ca etcd`, which needs Talos v1.15 and that contract"),
+        ("front-proxy-ca", "no command replaces this CA"),
+    ],
+)
+def test_warning_about_an_expiring_ca_says_whether_it_can_be_rotated(good: Files, name: str, hint: str) -> None:
+    pair = make_ca(end=NOW + timedelta(days=20))
+    (warning,) = import_pki({**good, f"{name}.crt": pair.crt, f"{name}.key": pair.key}, TOKEN).warnings
+    assert hint in warning.hint
+
+
+def test_p384_cas_are_imported_and_an_ml_dsa_ca_is_rejected(good: Files) -> None:
+    pair = make_ca(ec.generate_private_key(ec.SECP384R1()))
+    assert import_pki({**good, "etcd/ca.crt": pair.crt, "etcd/ca.key": pkcs8(pair.key)}, TOKEN).bundle.etcd == pair
+    pair = make_ml_dsa_ca()
+    (error,) = import_errors({**good, "ca.crt": pair.crt, "ca.key": pair.key})
+    assert error.startswith("ca.crt has a post-quantum ML-DSA key") and error.endswith("use an ECDSA or RSA CA")
 
 
 def test_ca_shared_by_etcd_and_kubernetes_gives_warning(good: Files) -> None:

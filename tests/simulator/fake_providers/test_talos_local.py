@@ -10,9 +10,10 @@ import yaml
 from pulumi.runtime.proto import provider_pb2 as proto
 
 from talos_stacks.machinery import Bundle, KeyPair, client_certificate, generate_secrets, read_secrets_yaml
+from talos_stacks.machinery.pem import pem_label, read_key
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.simulator.fake_providers.talos import client
-from talos_stacks.simulator.fake_providers.talos.provider import Talos
+from talos_stacks.simulator.fake_providers.talos.provider import MachineSecrets, Talos
 from tests.simulator.fake_providers.plugin import Plugin, serve
 
 SECRETS = "talos:machine/secrets:Secrets"
@@ -117,3 +118,10 @@ async def test_provider_functions_are_not_simulated(plugin: Plugin) -> None:
     token = "talos:imageFactory/getExtensionsVersions:getExtensionsVersions"
     with pytest.raises(grpc.aio.AioRpcError, match="getExtensionsVersions is not simulated"):
         await plugin.stub.Invoke(proto.InvokeRequest(tok=token))
+
+
+async def test_newer_contract_is_accepted_but_gets_the_key_types_of_the_providers_library() -> None:
+    _, state = await MachineSecrets().create({"talosVersion": "v1.15"}, {})
+    bundle = client.from_properties(state["machineSecrets"])
+    assert state["talosVersion"] == "v1.15"
+    assert pem_label(bundle.os.key) == "ED25519 PRIVATE KEY" and read_key(bundle.etcd.key).key_size == 256

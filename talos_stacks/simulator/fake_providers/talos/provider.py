@@ -75,8 +75,12 @@ class MachineSecrets(Resource):
         return ["talosVersion"]
 
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
-        """Generate new secrets in a thread, because a 4096-bit RSA key is slow."""
-        secrets = await asyncio.to_thread(generate_secrets, planned["talosVersion"])
+        """Generate new secrets in a thread, because a 4096-bit RSA key is slow.
+
+        The real provider accepts every contract, but its library knows no newer key types than those of Talos 1.13.
+        """
+        contract = min(contract_of(planned["talosVersion"]), contract_of(_DEFAULT_VERSION))
+        secrets = await asyncio.to_thread(generate_secrets, str(contract))
         return _RESOURCE_ID, _state(secrets, planned["talosVersion"])
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
