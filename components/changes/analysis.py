@@ -157,6 +157,7 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(network.check_endpoint),
     ChangeRule(network.check_excluded_endpoint),
     ChangeRule(disks.check_repaired_selectors),
+    ChangeRule(disks.check_restored_values),
     ChangeRule(disks.check_lost_volumes),
     ChangeRule(secrets.check_new_issuer),
     ChangeRule(talos_version.check_untested_rollback),

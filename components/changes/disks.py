@@ -2,16 +2,18 @@
 
 from collections.abc import Collection, Iterator
 
-from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.findings import NOTHING, Finding, format_path, join_names, merge_by_node
 from talos_stacks.machineconfig.disk_settings import (
     ephemeral_selector,
     is_selector_repair,
     selected_slot,
     volume_settings,
 )
+from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
-from talos_stacks.machineconfig.paths import ConfigPath
+from talos_stacks.machineconfig.paths import ConfigPath, values_by_title
 from talos_stacks.machineconfig.pod_impact import ConfigPair, find_lost_storage
+from talos_stacks.machineconfig.restored_values import RestoredValues, find_restored_values
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.disks import SlottedDisk
 
@@ -84,6 +86,29 @@ def check_repaired_selectors(change: StackChange) -> Iterator[Finding]:
                     f" one is created, which hides the files that pods wrote to {volume.mount_point}",
                     "if `talos-stacks status` reports the volume as failed, copy those files first",
                 )
+
+
+def check_restored_values(change: StackChange) -> Iterator[Finding]:
+    """Warn that a node's config gains a selector or a size that Talos's earlier merge lost. Its volumes stay."""
+    findings = []
+    for old, node in change.existing_nodes:
+        if final := None if node.hold else change.render(node):
+            restored = find_restored_values(final, values_by_title(old.configuration))
+            findings += [_restored_finding(final, values) for values in restored]
+    return iter(merge_by_node(findings))
+
+
+def _restored_finding(final: FinalConfig, values: RestoredValues) -> Finding:
+    keys = join_names([format_path(path) for path in values.deployed])
+    message = (
+        f"{values.title} gets {keys} from the patches, because Talos has corrected a merge that used to lose such"
+        " values; nothing is erased or moved, and an existing volume stays on its disk with its data"
+    )
+    hint = (
+        "a volume that is created again, as by `replace` or `etcd restore`, follows the new config; to keep the"
+        f" deployed config instead, put `{values.keeping_patch}` into a new patch right after {values.last_file}"
+    )
+    return final.finding(message, hint, title=values.title, path=next(iter(values.deployed)))
 
 
 def check_lost_volumes(change: StackChange) -> Iterator[Finding]:

@@ -37,7 +37,7 @@ _TYPE = (
     " as a new one"
 )
 _NETWORK = "existing pods and Services keep their addresses, splitting the cluster's network; this needs a new cluster"
-_VOLUME = "the volume already exists and is not changed; this needs a wipe of the volume"
+_VOLUME = "the existing volume stays as it is, with its data; the change applies only if the volume is created again"
 _FILESYSTEM = "Talos does not format the volume again, and cannot mount it after the next boot unless you wipe it"
 _OTHER_PLACE = "the data does not move, so the volume may be an empty one after the next boot"
 _LAYOUT = "Talos reads it only at creation, so the layout stays as it is; create another volume and copy the data"

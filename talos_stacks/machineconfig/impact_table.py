@@ -27,7 +27,7 @@ class Impact(Enum):
     STAGED = "takes effect when you reboot the node"
     REBOOT = "needs a reboot"
     UPGRADE = "triggers a Talos upgrade"
-    REINSTALL = "needs a wipe of the node or the volume"
+    REINSTALL = "applies only to a new installation or volume"
     IDENTITY = "changes the identity of the node or the cluster"
     REJECTED = "Talos rejects it, because rollout.applyMode is no_reboot"
 

@@ -1,8 +1,8 @@
 """Merge a patch into a config field by field, following Talos's strategic merge rules.
 
 An omitted or zero value changes nothing, unless the field is optional (``?``) or a boolean. Lists are appended and
-maps are merged. CEL expressions and byte sizes are always overwritten, even if the patch omits them from a struct that
-it touches, so a ``provisioning`` block can lose them.
+maps are merged. Before ``keeps_omitted_values``, CEL expressions and byte sizes are always overwritten, even if the
+patch omits them from a struct that it touches, so a ``provisioning`` block can lose them.
 
 ``merge_shared`` never modifies nested values. Its result shares them with both inputs, and nodes that merge the same
 values get the same result object.
@@ -15,6 +15,7 @@ from talos_stacks.core.trees import once_per_object
 from talos_stacks.machinery.decode import can_merge
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.go_formats import Url, parse_go_url
+from talos_stacks.machinery.releases.talos_features import keeps_omitted_values, replaces_sizes
 from talos_stacks.machinery.structure import Field, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.values import deep_copy
 
@@ -43,15 +44,14 @@ def _special_fields(kind: Struct, *, release: Release) -> tuple[set[str], set[st
     """Return the fields that make every merge of a struct fail, and those that a patch changes by omitting them."""
     required = {name: field.type for name, field in kind.at(release).items() if not field.optional}
     scalars = {name: item for name, item in required.items() if isinstance(item, Scalar)}
-    return (
-        {name for name, item in scalars.items() if not can_merge(release, item.name)},
-        {name for name, item in scalars.items() if item.kind.always_overwritten}
-        | {
-            name
-            for name, item in required.items()
-            if isinstance(item, Struct) and _has_overwritten_fields(item, release)
-        },
-    )
+    unmergeable = {name for name, item in scalars.items() if not can_merge(release, item.name)}
+    if keeps_omitted_values(release):
+        return unmergeable, set()
+    overwritten = {name for name, item in scalars.items() if item.kind.always_overwritten}
+    sections = {name: item for name, item in required.items() if isinstance(item, Struct)}
+    return unmergeable, overwritten | {
+        name for name, item in sections.items() if _has_overwritten_fields(item, release)
+    }
 
 
 def _merged_struct(kind: Struct, left: dict[str, Any], right: dict[str, Any], release: Release, path: str) -> Any:
@@ -104,7 +104,7 @@ def _merge_scalar(kind: Scalar, left: Any, right: Any, release: Release, path: s
         raise ConfigError(f"{path}: a later patch cannot change this value; set it in only one patch")
     if kind.name == "url":
         return _merge_url(parse_go_url(left), parse_go_url(right), path)
-    if kind.name == "size" and "%" in right and "%" not in left:
+    if kind.name == "size" and "%" in right and "%" not in left and not replaces_sizes(release):
         return left
     return right
 

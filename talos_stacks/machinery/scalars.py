@@ -197,7 +197,7 @@ class Kind:
         read: Parses a node. Raises ValueError with a description of the expected value.
         zero: The value of an unset field.
         serialize: Converts a value for serialization, if that is needed.
-        always_overwritten: Whether a patch overwrites the value even if the patch omits it.
+        always_overwritten: Whether a patch that omits the value overwrites it, before ``keeps_omitted_values``.
         as_text: Whether Go decodes the value from text, in which case Talos 1.13 does not accept an alias for it.
     """
 

@@ -258,7 +258,9 @@ class TestRunningNodes:
         text = document("VolumeConfig", "name: EPHEMERAL\nprovisioning: {minSize: 3GiB}")
         (checkout / "patches/worker/70-own.yaml").write_text(text)
         field = "VolumeConfig/EPHEMERAL:provisioning"
-        consequence = "the volume already exists and is not changed; this needs a wipe of the volume"
+        consequence = (
+            "the existing volume stays as it is, with its data; the change applies only if the volume is created again"
+        )
         code, out, err = run("diff", "--node", "lab-worker-01")
         assert (code, err) == (2, "")
         assert out.splitlines()[-2] == f"  ! {field} has changed: {consequence}"

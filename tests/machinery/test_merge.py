@@ -1,11 +1,12 @@
 """Patch merge rules that the recorded cases do not cover."""
 
 import re
+from dataclasses import replace
 
 import pytest
 
-from talos_stacks.machinery import ConfigError, check_cluster_endpoint
-from tests.machinery.texts import document_values, generate_and_parse, generate_text
+from talos_stacks.machinery import ConfigError, check_cluster_endpoint, generate_configuration, parse_configuration
+from tests.machinery.texts import arguments, document_values, generate_and_parse, generate_text
 
 VOLUME = """
     apiVersion: v1alpha1
@@ -19,10 +20,27 @@ VOLUME = """
 """
 
 
-def test_patch_without_provisioning_clears_selector_and_min_size() -> None:
-    other = "\n    apiVersion: v1alpha1\n    kind: UserVolumeConfig\n    name: data\n    filesystem: {type: xfs}\n"
-    volume = document_values(generate_and_parse(VOLUME, other), "UserVolumeConfig")
-    assert volume["provisioning"] == {"grow": True, "maxSize": "20GB"}
+def merged_provisioning(later: str, runs: str) -> dict[str, object]:
+    other = f"{{apiVersion: v1alpha1, kind: UserVolumeConfig, name: data, {later}}}"
+    text = generate_configuration(replace(arguments(VOLUME, other, talos_version="v1.13"), runs=runs))
+    return document_values(parse_configuration(text, runs), "UserVolumeConfig")["provisioning"]
+
+
+@pytest.mark.parametrize("runs", ["v1.13.14", "v1.14.4"])
+def test_older_merge_clears_an_omitted_selector_and_min_size(runs: str) -> None:
+    assert merged_provisioning("filesystem: {type: xfs}", runs) == {"grow": True, "maxSize": "20GB"}
+
+
+@pytest.mark.parametrize("runs", ["v1.14.5", "v1.15.0"])
+@pytest.mark.parametrize("later", ["filesystem: {type: xfs}", "provisioning: {minSize: '', diskSelector: {match: ''}}"])
+def test_corrected_merge_keeps_an_omitted_selector_and_min_size(later: str, runs: str) -> None:
+    expected = {"diskSelector": {"match": "system_disk"}, "grow": True, "minSize": "10GB", "maxSize": "20GB"}
+    assert merged_provisioning(later, runs) == expected
+
+
+@pytest.mark.parametrize(("runs", "limit"), [("v1.14.9", "20GB"), ("v1.15.0", "50%")])
+def test_percentage_replaces_a_size_in_bytes_only_in_newer_releases(runs: str, limit: str) -> None:
+    assert merged_provisioning("provisioning: {maxSize: 50%}", runs)["maxSize"] == limit
 
 
 def test_documents_with_different_names_are_not_merged() -> None:

@@ -222,11 +222,7 @@ def _in_struct(kind: Struct, entry: Entry, steps: _Steps) -> Iterator[tuple[Entr
             continue  # an empty section, to be filled in later
         if not isinstance(field.type, Scalar):
             yield from _walk(field.type, child, (*steps, field.name))
-        elif (
-            field.name not in decoded
-            and not field.type.kind.always_overwritten
-            and not (_is_null(child.node) and child.text)
-        ):
+        elif field.name not in decoded and not (_is_null(child.node) and child.text):
             yield child, (*steps, field.name)
 
 
