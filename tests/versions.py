@@ -16,6 +16,10 @@ PREVIOUS_TALOS = str(replace(DEFAULT_TALOS, minor=DEFAULT_TALOS.minor - 1, patch
 """A release of the Talos minor version before the default."""
 PREVIOUS_CONTRACT = str(replace(DEFAULT_TALOS.contract, minor=DEFAULT_TALOS.minor - 1))
 
+CONTRACT_1_15 = {"talos": "v1.15.0", "kubernetes": "v1.36.8", "contract": "v1.15"}
+"""For tests of etcd's documents, or of Talos 1.15."""
+CONTRACT_1_14 = {"talos": "v1.14.9", "kubernetes": "v1.36.8", "contract": "v1.14"}
+"""For tests of ``cluster.etcd`` beside the other documents, or of Talos 1.14."""
 CONTRACT_1_13 = {"talos": "v1.13.9", "kubernetes": "v1.36.2", "contract": "v1.13"}
 """For tests of the v1alpha1 fields, or of Talos 1.13. It is the release of the recordings in tests/contract."""
 CONTRACT_1_12 = {"talos": "v1.12.4", "kubernetes": "v1.35.0", "contract": "v1.12"}
