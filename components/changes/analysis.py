@@ -12,7 +12,19 @@ from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_obj
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.update_records import ChangeRecord
 
-from . import cni, disks, kubernetes_version, migration, network, nodes, quorum, read_once, secrets, talos_version
+from . import (
+    cni,
+    disks,
+    kubeprism,
+    kubernetes_version,
+    migration,
+    network,
+    nodes,
+    quorum,
+    read_once,
+    secrets,
+    talos_version,
+)
 from .change import StackChange
 
 T = TypeVar("T")
@@ -115,6 +127,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(nodes.check_default_scheduling),
     ChangeRule(talos_version.check_contract),
     ChangeRule(talos_version.check_contract_support),
+    ChangeRule(kubeprism.check_readiness_endpoint),
     ChangeRule(network.check_subnets),
     ChangeRule(network.check_load_balancers),
     ChangeRule(network.check_gateway_certificates),

@@ -16,6 +16,7 @@ from talos_stacks.machineconfig.checks.arguments import missing_etcd_flags
 from talos_stacks.machineconfig.checks.waivers import ETCD_UPGRADE
 from talos_stacks.machineconfig.config_images import ConfigImages, kubernetes_images
 from talos_stacks.machineconfig.final_config import FinalConfig
+from talos_stacks.machineconfig.paths import format_config_path, locate_field, values_by_title
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.arguments import managed_arguments
@@ -276,7 +277,7 @@ def _image_findings(members: Sequence[_EtcdMember], running: Contract, upgraded:
             hint = f"restore the previous image ({_ETCD_MANUAL})"
             if not _step_problem(running, member.desired):
                 hint = "Talos is upgraded first, so set the image in a separate update before that"
-            yield member.final.finding(f"the change of cluster.etcd.image {problem}", hint, path=_ETCD_IMAGE)
+            yield member.final.finding(f"the change of the etcd image {problem}", hint, path=_ETCD_IMAGE)
 
 
 def _join_findings(change: StackChange, running: Contract) -> Iterator[Finding]:
@@ -289,17 +290,24 @@ def _join_findings(change: StackChange, running: Contract) -> Iterator[Finding]:
             yield _talos_finding(final, f"gives {node.name} etcd {joining}, which {reason}", hint)
 
 
+def _applied_path(member: _EtcdMember, field: Path) -> str:
+    """Return where the applied config has a field, in the form of its contract."""
+    return format_config_path(*locate_field(field, values_by_title(member.applied)))
+
+
 def _startup_problems(member: _EtcdMember, old_talos: Version, new_talos: Version) -> Iterator[str]:
     """Yield the parts of the applied config with which etcd runs now, but not on the new Talos version."""
     if member.running is None or member.upgraded is None:
         return
     if missing := missing_etcd_flags(new_talos, member.upgraded):
-        yield f"the applied image, because etcd {member.upgraded} lacks the flag {missing[0]} (cluster.etcd.image)"
+        path = _applied_path(member, _ETCD_IMAGE)
+        yield f"the applied image, because etcd {member.upgraded} lacks the flag {missing[0]} ({path})"
     before, after = (managed_arguments("etcd", release_of(str(talos))) for talos in (old_talos, new_talos))
     for setting in settings_of("etcd", member.applied.find("cluster", "etcd", "extraArgs") or {}):
         table = table_of("etcd", setting.kind)
         existed, exists = (table.entry(setting.name, etcd) is not None for etcd in (member.running, member.upgraded))
-        subject, path = f"the applied {setting.kind} {setting.name}", f"cluster.etcd.extraArgs.{setting.flag}"
+        subject = f"the applied {setting.kind} {setting.name}"
+        path = _applied_path(member, ("cluster", "etcd", "extraArgs", setting.flag))
         if setting.name in after - before:
             yield f"{subject}, which this Talos version sets itself ({path})"
         elif existed and not exists:

@@ -4,7 +4,7 @@ import hashlib
 from collections.abc import Collection
 from typing import Literal, get_args
 
-from talos_stacks.machinery.releases.talos_features import uses_documents, uses_uki_cmdline
+from talos_stacks.machinery.releases.talos_features import has_resource_documents, uses_documents, uses_uki_cmdline
 from talos_stacks.machinery.releases.versions import Contract, read_contract
 
 PartName = Literal[
@@ -20,8 +20,8 @@ PartName = Literal[
     "scheduler-document",
 ]
 """The documents that a cluster can decline, to keep that part of its configs in v1alpha1 fields."""
-DefaultName = Literal[
-    "uki-cmdline",
+_UkiDefault = Literal["uki-cmdline"]
+_DocumentsDefault = Literal[
     "workload-isolation",
     "filesystem-trim",
     "secure-ephemeral",
@@ -30,14 +30,19 @@ DefaultName = Literal[
     "dhcp-client-id",
     PartName,
 ]
+_ResourcesDefault = Literal["disk-smart", "workload-resources", "kubeprism-readiness", "trustd-key-usage"]
+DefaultName = Literal[_UkiDefault, _DocumentsDefault, _ResourcesDefault]
 
 
 def declinable_defaults(contract: Contract, declined: Collection[str] = ()) -> tuple[str, ...]:
     """Return the defaults that a cluster with a contract can do without, if it does without ``declined``."""
-    if uses_documents(contract) and "install-document" in declined:
-        return get_args(DefaultName)
-    uki_cmdline, *of_documents = get_args(DefaultName)
-    return tuple(of_documents) if uses_documents(contract) else (uki_cmdline,) if uses_uki_cmdline(contract) else ()
+    has_install_fields = not uses_documents(contract) or "install-document" in declined
+    groups = (
+        (_UkiDefault, uses_uki_cmdline(contract) and has_install_fields),
+        (_DocumentsDefault, uses_documents(contract)),
+        (_ResourcesDefault, has_resource_documents(contract)),
+    )
+    return tuple(name for names, applies in groups if applies for name in get_args(names))
 
 
 def raise_record(cluster: str, old: Contract, new: Contract) -> str:

@@ -361,3 +361,18 @@ disk-twice:
 unusable-address:
   - fields: "machine: {network: {interfaces: [{interface: eth7, addresses: [10.50.0.255/24]}]}}"
     documents: ["kind: LinkConfig, name: eth7, addresses: [{address: 10.50.0.255/24}]"]
+
+# etcd
+etcd-image:
+  - fields: "cluster: {etcd: {image: 'registry.k8s.io/etcd:v3.5.21'}}"
+etcd-members:
+  - fields: "cluster: {etcd: {extraArgs: {force-new-cluster: 'true'}}}"
+etcd-subnets:
+  - fields: "cluster: {etcd: {listenSubnets: [10.77.0.0/24]}}"
+etcd-second-network:
+  - fields: "cluster: {etcd: {advertisedSubnets: [10.77.0.0/24]}}"
+unapplied-etcd:
+  - fields: "cluster: {etcd: {advertisedSubnets: {$patch: delete}}}"
+worker-etcd:
+  - layer: worker
+    fields: "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}}"

@@ -30,6 +30,7 @@ TESTED_ELSEWHERE = {
     *("disk-name", "disk-twice", "etcd-second-network", "grub-only-arguments", "unusable-address"),
     *("cilium-dns", "cilium-pod-network", "cilium-ports", "cilium-services"),
     "unlike-peers",
+    *("kubeprism-readiness", "trustd-key-usage"),
     "second-cni",
     "secure-boot-firmware",
     "longhorn-extensions",

@@ -36,13 +36,14 @@ NOT_COMPARED = {
     "is about the choice of form": """
         form-of-contract delete-misses document-and-field empty-search-domains interface-in-two-forms""",
     "has no setting in documents": """
-        authentication-twice etcd-image etcd-members etcd-subnets file-outside-var kernel-arguments kubeadm-etcd
-        etcd-second-network grub-only-arguments machine-certificate unapplied-etcd unwritten-file worker-etcd""",
+        authentication-twice file-outside-var kernel-arguments grub-only-arguments machine-certificate trustd-key-usage
+        unwritten-file""",
+    "applies only under the contract of a kubeadm migration": "kubeadm-etcd",
     "has its setting in the same document from contract v1.12 on": """
         firewall-drops-answers firewall-node-ports host-name host-name-auto no-room too-large
         unapplied-disk-encryption unapplied-firewall unapplied-hostname unapplied-volumes volume-name
         whole-disk-guess""",
-    "has its setting only in documents": "anonymous-access first-match",
+    "has its setting only in documents": "anonymous-access first-match kubeprism-readiness",
     "reads no patch": """
         kubeadm-snapshot longhorn-extensions node-fault release-defect secure-boot-firmware size talos-access-admin
         key-in-git plaintext-secret shared-with-stack unlike-peers""",

@@ -137,20 +137,25 @@ class _Planner:
     def best_plan(self) -> RaisePlan:
         """Return the first plan in which at most new defaults are left to accept, or else the closest one."""
         plans = []
+        old = self.start.old.topology
         for imported in self._rederivations():
             for keeps_deprecated in (False, True):  # such a field can stay, if a template depends on its form
-                has_proxy = self.start.old.topology.network.kube_proxy
-                options = RewriteOptions(self.start.contract, keeps_deprecated=keeps_deprecated, has_proxy=has_proxy)
+                options = RewriteOptions(
+                    self.start.contract,
+                    keeps_deprecated=keeps_deprecated,
+                    has_proxy=old.network.kube_proxy,
+                    old_contract=old.versions.contract,
+                )
                 plans.append(self._prove(options, imported))
                 if not plans[-1].problems:
                     return plans[-1]
         return min(plans, key=lambda plan: plan.problems)
 
     def _rederivations(self) -> Iterator[Rederivation | None]:
-        """Yield the ways to treat an import's patches. None rewrites each alone, which can do before v1.14."""
+        """Yield the ways to treat an import's patches. None rewrites each alone, which can do except for v1.14."""
         old = self.start.old
         files = derivable_files(self.stack.folder, old) if self.start.is_raise else {}
-        if not (files and uses_documents(self.start.contract)):
+        if not (files and self.start.contract == uses_documents.contract):
             yield None
         if files:
             yield Rederivation(old, files)
@@ -194,9 +199,8 @@ class _Planner:
         planner = PatchPlanner(stack.folder, old.versions.contract, self._render(text), self.meanings, self.others)
         patches = planner.plan(options, imported.files if imported else ())
         for step, nodes in imported.unconverted(options.contract).items() if imported else ():
-            task = ManualEdit.of_step(join_names(nodes, limit=3), step)
-            if task.part not in options.kept_parts:
-                patches.tasks.append(task)
+            if not options.is_exempt(step.path):
+                patches.tasks.append(ManualEdit.of_step(join_names(nodes, limit=3), step))
         return text, patches
 
     def _derive(self, text: str, options: RewriteOptions, imported: Rederivation) -> Iterator[Edit]:

@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.checks import (
     cni,
     components,
     contract_format,
+    control_plane_needs,
     disks,
     file_syntax,
     files,
@@ -219,6 +220,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("listen-address", argument_conflicts.check_listen_addresses, ignores_placeholders=True, fatal=True),
     Check("overridden-argument", argument_conflicts.check_overridden_arguments, warning=True),
     Check("health-probe", arguments.check_health_probes, ignores_placeholders=True),
+    Check("trustd-key-usage", control_plane_needs.check_trustd_key_usage),
     Check("etcd-image", arguments.check_etcd_image, ignores_placeholders=True, fatal=True),
     Check("runtime-value", runtime_values.check_fixed_sets, ignores_placeholders=True),
     Check("resource-quantity", runtime_values.check_resource_quantities, ignores_placeholders=True),
@@ -260,6 +262,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
     Check("disk-twice", disks.check_shared_disks, scope="node"),
+    Check("kubeprism-readiness", control_plane_needs.check_kubeprism_readiness),
     Check(takeover.UNLIKE_PEERS, takeover.check_setup_of_peers, warning=True),
     Check(cni.PORTS, cni.check_cilium_ports, scope="cluster"),
     Check(cni.POD_NETWORK, cni.check_cilium_pod_network, warning=True),

@@ -1,6 +1,6 @@
 """The defaults of a newer contract that a cluster can decline, and the parts of its config that can stay fields.
 
-A part can stay in v1alpha1 fields under contract v1.14 because its documents lack a setting.
+A part can stay in v1alpha1 fields from contract v1.14 on because its documents lack a setting.
 Talos reads each part from its fields if the config has none of the part's documents (v1.14.1, config/container).
 """
 
@@ -32,6 +32,11 @@ class NewDefault:
     patch: str = ""
     """What restores the earlier behavior, before the project's patches."""
     control_plane_patch: str = ""
+    worker_patch: str = ""
+
+    def patch_for(self, node: Node) -> str:
+        """Return what restores the earlier behavior on a node."""
+        return self.patch + (self.control_plane_patch if node.is_controlplane else self.worker_patch)
 
 
 def _document(kind: str, *lines: str) -> str:
@@ -96,6 +101,30 @@ NEW_DEFAULTS = (
         "Talos keeps a role's taints on its Nodes; a worker that lacks one updates no labels until `up` restores it",
         ("behavior:managedTaints",),
     ),
+    NewDefault(
+        "disk-smart",
+        "Talos reads the SMART data of the disks at intervals",
+        ("DiskSMARTConfig",),
+        _document("DiskSMARTConfig", "$patch: delete"),
+    ),
+    NewDefault(
+        "workload-resources",
+        "the config states the memory that Talos reserves; the kubelet may not enforce reservations on Talos's cgroups",
+        ("WorkloadResourceConfig",),
+        _document("WorkloadResourceConfig", "$patch: delete"),
+    ),
+    NewDefault(
+        "kubeprism-readiness",
+        "KubePrism uses only API servers that are ready; needs anonymous access to /readyz, as with api-server-probes",
+        ("KubePrismConfig:readinessCheck",),
+        _document("KubePrismConfig", "readinessCheck: { $patch: delete }"),
+    ),
+    NewDefault(
+        "trustd-key-usage",
+        "a worker accepts only a certificate that was issued for trustd, when it requests its Talos API certificate",
+        ("machine.features.trustdCheckExtKeyUsage",),
+        worker_patch="machine:\n  features:\n    trustdCheckExtKeyUsage: { $patch: delete }\n",
+    ),
 )
 
 
@@ -104,14 +133,10 @@ def without_defaults(topology: Topology, node: Node, patches: tuple[Patch, ...])
     names = set(topology.versions.without_defaults)
     if "api-server-documents" in names:  # the fields have no probes
         names.discard("api-server-probes")
-    text = "".join(
-        default.patch + default.control_plane_patch * node.is_controlplane
-        for default in NEW_DEFAULTS
-        if default.name in names
-    )
+    texts = (default.patch_for(node) for default in NEW_DEFAULTS if default.name in names)
     if "dhcp-client-id" in names:
         patches = tuple(extended for patch in patches for extended in _without_client_id(patch))
-    return (Patch(SOURCE, text, is_built_in=True), *patches) if text else patches
+    return (*(Patch(SOURCE, text, is_built_in=True) for text in texts if text), *patches)
 
 
 def _without_client_id(patch: Patch) -> Iterator[Patch]:

@@ -55,6 +55,7 @@ _DEFAULTS: Mapping[str, Mapping[str, Any]] = {
     "KubeAPIServerConfig": {"apiPort": 6443, "startupProbes": True},
     "KubeControllerManagerConfig": {"enabled": True},
     "KubeCoreDNSConfig": {"enabled": True},
+    "KubePrismConfig": {"readinessCheck": False},
     "KubeProxyConfig": {"enabled": True},
     "KubeSchedulerConfig": {"enabled": True},
 }

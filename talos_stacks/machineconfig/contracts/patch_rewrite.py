@@ -241,9 +241,20 @@ class RewriteOptions:
     """The parts of the config that stay in v1alpha1 fields."""
     has_proxy: bool = True
     """Whether kube-proxy runs. If not, it does not matter that it would ignore its flags."""
+    old_contract: Contract | None = None
+    """The contract that the patch is valid for. A field that it has moved already stays as the author left it."""
+
+    def is_exempt(self, path: Path) -> bool:
+        """Return whether a field needs neither a conversion nor a manual step."""
+        if part_of(path) in self.kept_parts:
+            return True
+        old = self.old_contract
+        if old is None or not uses_documents(old):
+            return False
+        return not any(is_within(path, row.path) for row in MOVED_FIELDS if not row.since(old))
 
     def stays(self, path: Path) -> bool:
-        return part_of(path) in self.kept_parts or (self.keeps_deprecated and not is_rejected(path, self.contract))
+        return self.is_exempt(path) or (self.keeps_deprecated and not is_rejected(path, self.contract))
 
 
 @dataclass
@@ -298,7 +309,7 @@ def _rewrite_document(text: str, first_line: int, options: RewriteOptions, resul
     moves = [_with_link_kinds(move, options) for move in convert(values, options.contract)]
     lines = {entry.path: first_line + entry.line for entry in root.walk()}
     steps = manual_steps(values, moves, options.contract, has_proxy=options.has_proxy)
-    result.manual += [(lines[step.path], step) for step in steps if part_of(step.path) not in options.kept_parts]
+    result.manual += [(lines[step.path], step) for step in steps if not options.is_exempt(step.path)]
     if not (moves := [move for move in moves if not options.stays(move.source)]):
         return as_template(text)
     result.is_changed = True

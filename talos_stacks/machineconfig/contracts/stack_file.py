@@ -28,10 +28,12 @@ def with_contract(
     text = set_value(text, (*cluster, "versions", "contract"), str(contract))
     text = set_value(text, (*cluster, "versions", "contractProof"), raise_record(topology.name, since, contract))
     old = topology.versions.without_defaults
-    declined = [name for name in (*old, *sorted(kept_parts)) if name in declinable_defaults(contract, kept_parts)]
+    names = (*old, *sorted(kept_parts))
+    declined = [name for name in names if name in declinable_defaults(contract, names)]
     if declined != list(old):
         text = with_declined_defaults(text, declined)
-    for path, disk in walk(raw_cluster) if uses_documents(contract) and "install-document" not in kept_parts else ():
+    gets_install_document = contract == uses_documents.contract and "install-document" not in kept_parts
+    for path, disk in walk(raw_cluster) if gets_install_document else ():
         if path[-1:] == ("installDisk",) and isinstance(disk, dict) and disk.get("ambiguous") and "path" not in disk:
             # A bare condition, such as a size, would also match loop devices.
             selector = {key: value for key, value in disk.items() if key != "ambiguous"}

@@ -25,7 +25,7 @@ REPLACED_MAPS = frozenset({("cluster", "apiServer", "auditPolicy")})
 """Maps that a patch replaces rather than merges."""
 _SPLIT_KINDS = (
     *("KubeNodeConfig", "KubeletConfig", "KubeAPIServerConfig", "KubeControllerManagerConfig", "KubeSchedulerConfig"),
-    *("ResolverConfig", "SysctlConfig", "SysfsConfig"),
+    *("EtcdMemberConfig", "ResolverConfig", "SysctlConfig", "SysfsConfig"),
 )
 """The documents with independent settings, which are shared and put into files one by one."""
 _MERGED_KINDS = frozenset(

@@ -41,8 +41,8 @@ _CONTROL_PLANE_FIELDS = (
     *(("cluster", name) for name in ("etcd", "allowSchedulingOnMasters", "controlPlane")),
     ("machine", "nodeTaints"),
 )
-_CONTROL_PLANE_KIND = re.compile(r"Kube(?!letConfig|Network|Cluster|Prism|CredentialProvider|[Ss]pan|StaticPod)")
-"""The Kubernetes documents that a worker does not have, or has with other contents."""
+_CONTROL_PLANE_KIND = re.compile(r"Etcd|Kube(?!letConfig|Network|Cluster|Prism|CredentialProvider|[Ss]pan|StaticPod)")
+"""The etcd and Kubernetes documents that a worker does not have, or has with other contents."""
 _CONTROL_PLANE_LABEL = "node.kubernetes.io/exclude-from-external-load-balancers"
 _HARDWARE = re.compile(r"disk\.(serial|wwid|uuid|bus_path|dev_path)|/dev/(disk/|sd|vd|nvme)")
 

@@ -209,7 +209,7 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
 def check_machines(machines: Sequence[Machine]) -> None:
     """Raise FindingsError with all the reasons why the nodes cannot be in one stack file."""
     missing = (finding for machine in machines for finding in machine.missing())
-    if errors := [*missing, *_conflicts(machines), *_version_errors(machines)]:
+    if errors := [*missing, *_conflicts(machines), *_version_errors(machines), *_format_errors(machines)]:
         raise FindingsError(errors)
 
 
@@ -266,19 +266,29 @@ def _version_errors(machines: Sequence[Machine]) -> Iterator[Finding]:
             yield Finding(Location(file=source), message, f"upgrade the cluster to {OLDEST_TALOS} first")
 
 
+def _format_errors(machines: Sequence[Machine]) -> Iterator[Finding]:
+    """Yield the configs whose CAs are where no contract has them together."""
+    for machine in machines:
+        config = machine.configuration
+        if config.of_kind("EtcdCAConfig") and get(config.v1alpha1, "cluster", "ca"):
+            message = "has an EtcdCAConfig and cluster.ca, but no contract generates both"
+            hint = "move EtcdCAConfig and EtcdMemberConfig back to cluster.etcd; after the import, raise the contract"
+            yield Finding(Location(file=machine.source), message, hint)
+
+
 def _closest_contract(machine: Machine, talos: Version, kubernetes: Version, bundle: Bundle) -> Contract:
     """Return the contract whose defaults are closest to a node's config. The newest wins a tie.
 
-    It must put the Kubernetes CA where the config has it, because a CA in a patch could not be rotated.
+    It must put the CAs of Kubernetes and etcd where the config has them, because a CA in a patch could not be rotated.
     """
 
-    def distance(contract: Contract) -> tuple[bool, int]:
+    def distance(contract: Contract) -> tuple[list[bool], int]:
         config = machine.configuration
         identity = (machine.cluster, config.endpoint, config.machine_type)
         args = GenerateArgs(*identity, bundle, str(contract), str(kubernetes))
         sides = normalize_configs([generate_configuration(args), config.text], str(machine.talos))
-        ours, theirs = ("ca" in side[MAIN].get("cluster", {}) for side in sides)
-        return ours != theirs, len(compare(*sides))
+        ours, theirs = (side[MAIN].get("cluster", {}) for side in sides)
+        return [(key in ours) != (key in theirs) for key in ("ca", "etcd")], len(compare(*sides))
 
     newest = min(talos.contract, NEWEST_TALOS)
     return min((Contract(1, minor) for minor in range(newest.minor, can_generate.minor - 1, -1)), key=distance)
