@@ -1,6 +1,7 @@
 """Generate the base documents of a machine config, before patches.
 
-Up to contract 1.13, nearly all settings are in the v1alpha1 document. From 1.14, most have their own document.
+Up to contract 1.13, nearly all settings are in the v1alpha1 document. From 1.14, most have their own document, and
+from 1.15 so does etcd.
 """
 
 from typing import Any
@@ -35,6 +36,7 @@ _COMPONENTS = ("apiserver", "controller-manager", "scheduler", "proxy")
 
 INSTALLER = "ghcr.io/siderolabs/installer:v1.13.0"
 _DISK = "/dev/sda"
+_RESERVED_MEMORY = {"controlplane": "512Mi", "worker": "384Mi"}
 
 
 def default_pod_network() -> dict[str, Any]:
@@ -56,16 +58,13 @@ def base_documents(
     """Return the base documents for a machine type. ``kubernetes`` is a version without "v", or "" to omit images."""
     controlplane = machine_type == "controlplane"
     if talos_features.uses_documents(contract):
-        machine = {**_identity(machine_type, bundle), "features": {"diskQuotaSupport": True}}
-        cluster = {
-            "token": bundle.bootstrap_token,
-            **({"etcd": {"ca": _encode_pair(bundle.etcd)}} if controlplane else {}),
-        }
         return [
-            _v1alpha1_document(machine, cluster),
-            *_machine_documents(bundle),
+            _remaining_v1alpha1(machine_type, bundle, contract),
+            *_machine_documents(machine_type, bundle, contract),
             *_node_documents(machine_type, cluster_name, endpoint, kubernetes, bundle),
+            _kube_prism_document(contract),
             *(_control_plane_documents(endpoint, kubernetes, bundle) if controlplane else ()),
+            *(_etcd_documents(bundle) if controlplane and talos_features.uses_etcd_documents(contract) else ()),
         ]
     machine = _machine(machine_type, kubernetes, bundle, contract)
     cluster = _cluster(cluster_name, endpoint, bundle)
@@ -81,6 +80,17 @@ def base_documents(
 def _v1alpha1_document(machine: dict[str, Any], cluster: dict[str, Any]) -> Document:
     values = {"version": V1ALPHA1_KIND, "debug": False, "persist": True, "machine": machine, "cluster": cluster}
     return Document(V1ALPHA1_KIND, V1ALPHA1, values)
+
+
+def _remaining_v1alpha1(machine_type: str, bundle: Bundle, contract: Contract) -> Document:
+    """Return the v1alpha1 document of a contract that has most settings in other documents."""
+    features = {"diskQuotaSupport": True}
+    if machine_type == "worker" and talos_features.has_resource_documents(contract):
+        features["trustdCheckExtKeyUsage"] = True
+    cluster: dict[str, Any] = {"token": bundle.bootstrap_token}
+    if machine_type == "controlplane" and not talos_features.uses_etcd_documents(contract):
+        cluster["etcd"] = {"ca": _encode_pair(bundle.etcd)}
+    return _v1alpha1_document({**_identity(machine_type, bundle), "features": features}, cluster)
 
 
 def _identity(machine_type: str, bundle: Bundle) -> dict[str, Any]:
@@ -154,9 +164,11 @@ def _encode_pair(pair: KeyPair, with_key: bool = True) -> dict[str, str]:
     return crt | {"key": encode_pem(pair.key)} if with_key else crt
 
 
-def _machine_documents(bundle: Bundle) -> list[Document]:
+def _machine_documents(machine_type: str, bundle: Bundle, contract: Contract) -> list[Document]:
     """Return the documents that are unrelated to Kubernetes."""
     selector = {"match": f'disk.dev_path == "{_DISK}"'}
+    has_resources = talos_features.has_resource_documents(contract)
+    reserved = {"memory": _RESERVED_MEMORY[machine_type]}
     return [
         document("DiscoveryServiceConfig", name="default", endpoint="https://discovery.talos.dev/"),
         document("DiscoveryIdentityConfig", clusterID=bundle.cluster_id, clusterSecret=bundle.cluster_secret),
@@ -168,7 +180,9 @@ def _machine_documents(bundle: Bundle) -> list[Document]:
         document("ResolverConfig", hostDNS={"enabled": True, "forwardKubeDNSToHost": True}),
         document("VolumeConfig", name="EPHEMERAL", mount={"secure": True}),
         document("FilesystemTrimConfig", interval="168h0m0s"),
+        *([document("DiskSMARTConfig", interval="30m0s")] if has_resources else ()),
         document("SecurityProfileConfig", workloadIsolation=True),
+        *([document("WorkloadResourceConfig", reserved=reserved)] if has_resources else ()),
         document("HostnameConfig", auto="stable"),
     ]
 
@@ -190,8 +204,17 @@ def _node_documents(
         document("KubeletConfig", **kubelet, defaultRuntimeSeccompProfileEnabled=True),
         document("KubeNetworkConfig", **default_pod_network()),
         document("KubeAPIServerCAConfig", **authority),
-        document("KubePrismConfig", port=7445),
     ]
+
+
+def _kube_prism_document(contract: Contract) -> Document:
+    if talos_features.has_resource_documents(contract):
+        return document("KubePrismConfig", port=7445, readinessCheck=True)
+    return document("KubePrismConfig", port=7445)
+
+
+def _etcd_documents(bundle: Bundle) -> list[Document]:
+    return [document("EtcdCAConfig", issuingCA=_pem_pair(bundle.etcd)), document("EtcdMemberConfig")]
 
 
 def _control_plane_documents(endpoint: str, kubernetes: str, bundle: Bundle) -> list[Document]:

@@ -105,5 +105,5 @@ def parse_configuration(text: str, talos_version: str = "", *, lenient: bool = F
     documents = read_documents(compose(text), release, lenient=lenient)
     if not documents:
         raise ConfigError("the machine config is empty")
-    check_compatible(documents)
+    check_compatible(documents, release)
     return Configuration(tuple(documents), release)

@@ -103,9 +103,12 @@ def _decode(kind: Type, node: Node, path: Path, reading: DecodeState) -> Any:
 
 
 def _decode_struct(kind: Struct, node: Node, path: Path, reading: DecodeState) -> Any:
+    fields = kind.at(reading.release)
+    if isinstance(node, ScalarNode) and (short := next((field for field in fields.values() if field.shorthand), None)):
+        text = _decode(short.type, node, path, reading)
+        return {short.name: text} if text else {}
     if not isinstance(node, MappingNode):
         return _type_error(node, path, "a map", reading)
-    fields = kind.at(reading.release)
     result: dict[str, Any] = {}
     for key, item in _entries(node, path, reading):
         name = text_of(key)

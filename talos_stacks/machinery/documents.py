@@ -9,7 +9,7 @@ from typing import Any
 from talos_stacks.machinery.decode import DecodeState, decode
 from talos_stacks.machinery.encode import encode
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem
-from talos_stacks.machinery.structure import CONFLICTS, DOCUMENTS, V1ALPHA1, Release, Struct, is_named
+from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Release, Struct, conflicting_kinds, is_named
 from talos_stacks.machinery.values import deep_copy
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode, alias_of, line
@@ -144,7 +144,7 @@ def _find_schema(kind: str, version: str, node: MappingNode, release: Release) -
     return struct
 
 
-def check_compatible(documents: list[Document]) -> None:
+def check_compatible(documents: list[Document], release: Release) -> None:
     """Raise ConfigError for duplicate or conflicting documents."""
     identities: set[tuple[str, str]] = set()
     for document in documents:
@@ -153,7 +153,7 @@ def check_compatible(documents: list[Document]) -> None:
         for name in _names(document):
             if (document.kind, name) in identities:
                 raise ConfigError(f"{'/'.join(filter(None, (document.kind, name)))} is defined twice")
-            for kind in CONFLICTS.get(document.kind, ()):
+            for kind in conflicting_kinds(document.kind, release):
                 if (kind, name) in identities:
                     raise ConfigError(f"{document.title} and {kind}/{name} are mutually exclusive")
             identities.add((document.kind, name))

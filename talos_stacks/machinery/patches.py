@@ -69,7 +69,7 @@ def _parse_strategic_patch(text: str, release: Release, lenient: bool) -> Patch:
     is_sequential = merges_sequentially(release)
     documents = read_documents(remaining, release, lenient=lenient, repeated=is_sequential)
     if not is_sequential:
-        check_compatible(documents)
+        check_compatible(documents, release)
     if not documents and not deletions:
         raise ConfigError("the patch contains no document")
     # A deletion is applied before the document that contains it. All v1alpha1 steps come first.
@@ -146,7 +146,7 @@ def _apply_strategic_patch(documents: list[Document], patch: Patch, release: Rel
         else:
             documents[index] = _merge_document(step, documents[index], release=release)
     if any(step.kind != V1ALPHA1_KIND for step in patch.steps):
-        check_compatible(documents)
+        check_compatible(documents, release)
     return v1alpha1_first(documents)
 
 

@@ -185,6 +185,13 @@ def _read_url(node: ScalarNode) -> str:
     return go_formats.parse_go_url(text_of(node)).text
 
 
+def _read_octal_mode(node: ScalarNode) -> int:
+    """Parse a file mode, which must be written in octal."""
+    if not re.match(r"0(?:$|o|[0-7])", node.value):
+        raise ValueError("an octal number such as 0o2770")
+    return _read_integer(0, 2**32 - 1)(node)
+
+
 def _format_octal(value: Any) -> Any:
     return Verbatim(f"0o{value:o}")
 
@@ -248,6 +255,7 @@ KINDS: dict[str, Kind] = {
     "disksize": Kind(_read_disk_size, 0, as_text=False),
     "diskcondition": Kind(_read_disk_condition, as_text=False),
     "filemode": Kind(_read_integer(0, 2**32 - 1), 0, _format_octal, as_text=False),
+    "octalmode": Kind(_read_octal_mode, 0, _format_octal, as_text=False),
     "base64": Kind(_read_base64, as_text=False),
     "address": Kind(_read_address),
     "prefix": Kind(_read_prefix),

@@ -44,7 +44,7 @@ class SectionedConfig:
             documents = [
                 _combine([_read_section(text, release, lenient) for text in texts]) for texts in self.documents
             ]
-            check_compatible(documents)
+            check_compatible(documents, release)
         except ConfigError:
             documents = []
         if not documents:  # the error must have all problems of a document, with their lines in the whole text

@@ -17,16 +17,18 @@ import pytest
 from talos_stacks.engine.tools import ToolError
 from talos_stacks.engine.tools import cache_folder as built_programs
 from talos_stacks.engine.tools.build import BuildPlan, build_program
+from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.releases.compatibility import LIBRARIES
+from talos_stacks.machinery.releases.talos_features import uses_json_v2
 from tests.refused_modules import REASON, is_refused
 
 FOLDER = Path(__file__).parent
 RELEASES = tuple(sorted(path.name for path in (FOLDER / "releases").iterdir()))
 COMPARED_RELEASES = tuple(str(library).removeprefix("v") for library in LIBRARIES.values())
-"""The releases to compare with. All of them parse and validate configs, and the newest two also generate them."""
+"""The releases to compare with. All of them parse and validate configs, and those from 1.13 also generate them."""
 
-EXPERIMENT = "nojsonv2"
-"""These releases of Talos are built with Go 1.26 or older, whose encoding/json rejects more maps than that of 1.27."""
+EXPERIMENTS = {release: "" if uses_json_v2(release_of(release)) else "nojsonv2" for release in RELEASES}
+"""The ``GOEXPERIMENT`` that gives each release the encoding/json of the Go that Talos builds it with."""
 
 Request: TypeAlias = dict[str, Any]
 Response: TypeAlias = dict[str, Any]
@@ -36,19 +38,18 @@ Response: TypeAlias = dict[str, Any]
 def program(release: str) -> Path:
     """Return the wrapper program for a release, building it if needed. Raises ToolError if it cannot be built."""
     pins = FOLDER / "releases" / release
-    sources = [*sorted((FOLDER / "talos").glob("*.go")), pins / "go.mod", pins / "go.sum"]
-    digest = hashlib.sha256(EXPERIMENT.encode().join(path.read_bytes() for path in sources)).hexdigest()
+    sources = [*sorted((FOLDER / "talos").glob("*.go")), *sorted(path for path in pins.rglob("*") if path.is_file())]
+    digest = hashlib.sha256(EXPERIMENTS[release].encode().join(path.read_bytes() for path in sources)).hexdigest()
     home = built_programs() / f"talos-library-{release}-{digest[:8]}"
     binary = home / "talos-library"
     if not binary.exists():
         source = home / "source"
-        source.mkdir(parents=True, exist_ok=True)
-        for path in sources:
-            shutil.copyfile(path, source / path.name)
+        for folder in (FOLDER / "talos", pins):
+            shutil.copytree(folder, source, dirs_exist_ok=True)
         plan = BuildPlan(
             source, ".", binary, "", "a minute", f"the wrapper for Talos's library {release} is not built yet"
         )
-        with patch.dict(os.environ, GOEXPERIMENT=EXPERIMENT):
+        with patch.dict(os.environ, GOEXPERIMENT=EXPERIMENTS[release]):
             build_program(plan, lambda line: print(line, file=sys.stderr))  # noqa: T201
     return binary
 

@@ -30,14 +30,18 @@ SCALARS = {
     "time.Duration": "duration",
     "cel.Expression": "cel",
     "block.ByteSize": "bytes",
+    "block.InlineDataVolumeFileMode": "filemode",
     "block.Size": "size",
+    "block.UserVolumeMountMode": "octalmode",
     "int64": "int",
     "os.FileMode": "uint32",
     "fs.FileMode": "uint32",
     "meta.Addr": "address",
     "meta.AddrPort": "addressport",
     "meta.ArgValue": "arg",
+    "meta.ByteSize": "bytes",
     "meta.Prefix": "prefix",
+    "meta.Size": "size",
     "meta.Unstructured": "any",
     "meta.URL": "url",
     "netip.Addr": "address",
@@ -74,9 +78,12 @@ CUSTOM_DECODED = {
     "x509.PEMEncodedCertificate": {"crt": "base64!"},
     "x509.PEMEncodedKey": {"key": "base64!"},
 }
+# Structs whose YAML decoder also takes a single value, and the field that it sets.
+SHORTHANDS = {"container.ContainerDependency": "name", "container.ContainerSeccomp": "type"}
 # Lists with custom merging, and the key that identifies an item. `=` means that a matching item is replaced.
 MERGE_KEYS = {
     "extensions.ConfigFileList": "@mountPath",
+    "hypervisor.VirtualMachineDiskList": "@name",
     "security.ImageVerificationRules": "@image=",
     "v1alpha1.AdmissionPluginConfigList": "@name",
     "v1alpha1.NetworkDeviceList": "@interface|deviceSelector",
@@ -145,6 +152,8 @@ class Table:
                 notation += "" if "omitempty" in options else "!"
                 replaces = "replace" in field.get("merge", "") or field["type"].removeprefix("*") in CUSTOM_DECODED
                 fields[field["key"]] = notation + ("=" if replaces else "")
+        if go_type in SHORTHANDS:
+            fields[SHORTHANDS[go_type]] += "*"
         return fields
 
     def _notation(self, go_type: str) -> str:
@@ -162,7 +171,7 @@ class Table:
         if shape["kind"] in ("slice", "map"):
             return self._collection(go_type, shape)
         if shape["kind"] == "struct" and (
-            go_type in CUSTOM_DECODED or not {"yaml", "text"} & set(shape.get("does", ()))
+            go_type in CUSTOM_DECODED or go_type in SHORTHANDS or not {"yaml", "text"} & set(shape.get("does", ()))
         ):
             return self._structure(go_type)
         self.unknown.add(go_type)

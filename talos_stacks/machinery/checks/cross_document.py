@@ -9,11 +9,14 @@ from talos_stacks.machinery.configuration import Configuration
 from talos_stacks.machinery.values import get
 
 CONTROL_PLANE_KINDS = (
+    "EtcdCAConfig",
+    "EtcdMemberConfig",
     "KubeAPIServerConfig",
     "KubeAdmissionControlConfig",
     "KubeAggregatorCAConfig",
     "KubeAuditPolicyConfig",
     "KubeAuthenticationConfig",
+    "KubeAuthenticationWebhookConfig",
     "KubeAuthorizerConfig",
     "KubeControllerManagerConfig",
     "KubeCoreDNSConfig",
@@ -29,6 +32,8 @@ _LABEL = "node-role.kubernetes.io/control-plane"
 # For each document kind, the v1alpha1 fields that must be absent.
 _MUST_BE_ABSENT = {
     "DiscoveryServiceConfig": "cluster.discovery",
+    "EtcdCAConfig": "cluster.etcd",
+    "EtcdMemberConfig": "cluster.etcd",
     "ImageCacheConfig": "machine.features.imageCache",
     "KubeAPIServerCAConfig": "cluster.ca",
     "KubeAPIServerConfig": "cluster.apiServer",

@@ -84,6 +84,7 @@ SUPPORT: dict[Contract, Support] = {
     _v1(12): Support(_v1(30), _v1(35), _v1(10), Contract(3, 6), Contract(0, 27), Version(1, 12, 4)),
     _v1(13): Support(_v1(31), _v1(36), _v1(11), Contract(3, 6), Contract(0, 28), Version(1, 13, 9), _DEFECTS_1_13),
     _v1(14): Support(_v1(32), _v1(37), _v1(12), Contract(3, 7), Contract(0, 28), Version(1, 14, 1), _DEFECTS_1_14),
+    _v1(15): Support(_v1(33), _v1(38), _v1(13), Contract(3, 7), Contract(0, 29), Version(1, 15, 0)),
 }
 """One record for each supported Talos minor version, oldest first."""
 RELEASE_DATES = {
@@ -100,9 +101,8 @@ OLDEST_TALOS, NEWEST_TALOS = min(SUPPORT), max(SUPPORT)
 NEWEST_KUBERNETES = SUPPORT[NEWEST_TALOS].kubernetes_to
 NEXT_TALOS, NEXT_KUBERNETES = _v1(NEWEST_TALOS.minor + 1), _v1(NEWEST_KUBERNETES.minor + 1)
 """The versions that ``versions.allowUntested`` permits."""
-# Source for Talos 1.15: pkg/machinery/compatibility/talos115 on Talos's main branch. It has no record in SUPPORT,
-# because nothing has been compared with its library. Kubernetes v1.38.0 has the tag v0.38.0 in k8s.io/kubelet.
-KUBERNETES_RANGES: dict[Contract, KubernetesRange] = {**SUPPORT, _v1(15): KubernetesRange(_v1(33), _v1(38))}
+# Source for the next version: pkg/machinery/compatibility/talos116 in v1.16.0-alpha.0.
+KUBERNETES_RANGES: dict[Contract, KubernetesRange] = {**SUPPORT, _v1(16): KubernetesRange(_v1(34), _v1(39))}
 """The Kubernetes versions of each supported Talos version, and of the next one."""
 ETCD = {talos: support.etcd for talos, support in SUPPORT.items()}
 FLANNEL = {talos: support.flannel for talos, support in SUPPORT.items()}

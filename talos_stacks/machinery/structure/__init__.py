@@ -25,10 +25,13 @@ _TABLES = {minor: _load_table(minor) for minor in MINORS}
 STRUCTS = read_tables({minor: table["structures"] for minor, table in _TABLES.items()})
 V1ALPHA1 = STRUCTS["V1Alpha1"]
 DOCUMENTS = {struct.name: struct for struct in STRUCTS.values() if struct.document}
-CONFLICTS: dict[str, tuple[str, ...]] = {
-    kind: tuple(others) for table in _TABLES.values() for kind, others in table["conflicts"].items()
-}
-"""For each document kind, the kinds that cannot have a document with the same name."""
+
+
+@cache
+def conflicting_kinds(kind: str, release: Release) -> tuple[str, ...]:
+    """Return the kinds that cannot have a document with the same name as a document of this kind."""
+    minor = max((minor for minor in MINORS if minor <= release[:2]), default=MINORS[0])
+    return tuple(_TABLES[minor]["conflicts"].get(kind, ()))
 
 
 @cache

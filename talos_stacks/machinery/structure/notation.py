@@ -11,6 +11,7 @@ order in which Talos writes them. The type of a field is written as follows:
     T?                          optional: unset differs from empty, and an empty value is kept, written and merged
     T!                          written even when empty
     T=                          replaced by a patch, instead of merged or appended
+    T*                          a single value in place of the struct sets this field
     [T]@key  [T]@key=           items with the same key are merged (or replaced), and other items are appended
     T since 1.12.4              added in this patch release
 """
@@ -95,13 +96,14 @@ Type: TypeAlias = Scalar | AnyMap | ListOf | MapOf | Struct
 
 @dataclass(frozen=True)
 class Field:
-    """A struct field. ``optional``, ``always_written`` and ``replaces`` are the flags ``?``, ``!`` and ``=``."""
+    """A struct field. Its four flags are ``?``, ``!``, ``=`` and ``*``, in this order."""
 
     name: str
     type: Type
     optional: bool = False
     always_written: bool = False
     replaces: bool = False
+    shorthand: bool = False
     since: Release = _START
     until: Release = _END
 
@@ -162,11 +164,20 @@ def _parse_field(name: str, text: str, since: Release, until: Release, structs: 
     notation, _, patch = text.partition(" since ")
     if patch:
         since = _parse_release(patch)
-    bare = notation if "@" in notation else notation.rstrip("?!=")
+    bare = notation if "@" in notation else notation.rstrip("?!=*")
     flags = notation[len(bare) :]
     if bare.startswith("{") and "=" in flags:  # this flag belongs to the map type, not to the field
         bare, flags = f"{bare}=", flags.replace("=", "", 1)
-    return Field(name, _parse_type(bare, structs), "?" in flags, "!" in flags, "=" in flags, since, until)
+    return Field(
+        name,
+        _parse_type(bare, structs),
+        optional="?" in flags,
+        always_written="!" in flags,
+        replaces="=" in flags,
+        shorthand="*" in flags,
+        since=since,
+        until=until,
+    )
 
 
 def _parse_type(notation: str, structs: dict[str, Struct]) -> Type:
