@@ -30,6 +30,8 @@ def check_access(machine, service, name):
     if service == "cosi.resource.State":
         if not is_configured and name in _SENSITIVE:
             raise RpcError(Code.PERMISSION_DENIED, "not authorized")
+        if name in ("EtcdMembershipStatuses", "EtcdServiceSpecs") and not machine.manages_etcd:
+            raise RpcError(Code.PERMISSION_DENIED, f'resource type "{name}.etcd.talos.dev" is not supported')
         return
     if machine.is_before_1_13 and name in ("Install", "Pull"):
         raise RpcError(Code.UNIMPLEMENTED, f"unknown service {service}")

@@ -14,6 +14,7 @@ class Defects:
         boot: The machine stays in the booting stage, and starts neither etcd nor the kubelet.
         kubelet: The kubelet exits at each start, so its Lease and its pods' status stand still.
         api_server: The API server fails every request, although Talos reports the machine as ready.
+        etcd: etcd exits at each start. Only texts of the config count.
         registry: Every pull is rejected.
         only: The names of the machines on which these causes have an effect. If it is empty, they have one on all.
     """
@@ -21,6 +22,7 @@ class Defects:
     boot: set[str] = field(default_factory=set)
     kubelet: set[str] = field(default_factory=set)
     api_server: set[str] = field(default_factory=set)
+    etcd: set[str] = field(default_factory=set)
     registry: set[str] = field(default_factory=set)
     only: set[str] = field(default_factory=set)
 

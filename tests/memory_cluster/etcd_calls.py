@@ -1,14 +1,14 @@
 """The etcd calls of the Talos API. Talos holds a call while the member does not run, and some without a leader."""
 
 from talos_stacks.clients.talos import Code
+from talos_stacks.clients.talos.gen.resources_pb2 import EtcdMembershipStatusSpec
 from tests.lifecycle.snapshots.files import snapshot
 from tests.memory_cluster.calls import hang
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.etcd import NO_LEADER, NOT_FOR_LEARNER
+from tests.memory_cluster.etcd_spec import membership_statuses
 
-_NO_SNAPSHOT = (
-    "Failed to run pre stage: error verifying snapshot: stat /var/lib/etcd.snapshot: no such file or directory"
-)
+_NO_SNAPSHOT = "error verifying snapshot: stat /var/lib/etcd.snapshot: no such file or directory"
 
 
 async def _running_etcd(machine):
@@ -94,17 +94,29 @@ def _recover(machine, chunks):
 
 def _bootstrap(machine, request):
     etcd = machine.cluster.etcd
-    if machine.member:
+    if machine.manages_etcd and membership_statuses(machine)["etcd"].phase == EtcdMembershipStatusSpec.PREPARING:
+        raise RpcError(Code.FAILED_PRECONDITION, "etcd is not ready yet")
+    if machine.member or machine.interrupted_learner:
         raise RpcError(Code.ALREADY_EXISTS, "etcd data directory is not empty")
     if etcd.leader:
         machine.cluster.fail_test(f"{machine.name} has bootstrapped a second etcd")
     if request.recover_etcd and machine.uploaded_snapshot is None:
-        machine.services["etcd"] = ("Failed", None, _NO_SNAPSHOT)
+        if machine.manages_etcd:
+            machine.recovery_error = f"failed to recover etcd from the snapshot: {_NO_SNAPSHOT}"
+        else:
+            machine.services["etcd"] = ("Failed", None, f"Failed to run pre stage: {_NO_SNAPSHOT}")
         return
-    etcd.snapshot = machine.uploaded_snapshot if request.recover_etcd else b""
-    etcd.members = []
-    machine.join_etcd()
-    etcd.join_waiting_machines()
+
+    def start():
+        etcd.snapshot = machine.uploaded_snapshot if request.recover_etcd else b""
+        etcd.members = []
+        machine.join_etcd()
+        etcd.join_waiting_machines()
+
+    if machine.recovery_seconds:
+        machine.cluster.clock.later(machine.recovery_seconds, start)
+    else:
+        start()
 
 
 QUERIES = {"EtcdAlarmList": _alarms, "EtcdMemberList": _members, "EtcdSnapshot": _snapshot, "EtcdStatus": _status}

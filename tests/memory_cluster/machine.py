@@ -12,6 +12,7 @@ from talos_stacks.machinery.contract import contract_of
 from tests.memory_cluster.defects import is_affected
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.etcd import NOT_FOR_LEARNER, Member
+from tests.memory_cluster.etcd_spec import settings_in
 
 CLUSTER_NAME = "memory"
 VERSION = "v1.13.8"
@@ -22,6 +23,7 @@ NODE_GRACE = 2.0
 _HEALTHY = ("Running", True, "Health check successful")
 _PREPARING = ("Preparing", None, "Running pre state")
 _CRASHED = ("Waiting", False, 'Error running Containerd(kubelet), going to restart forever: task "kubelet" failed')
+_ETCD_CRASHED = ("Waiting", False, 'Error running Containerd(etcd), going to restart forever: task "etcd" failed')
 _images = cache(images)
 
 
@@ -85,6 +87,16 @@ class Machine:
     member: Member | None = None
     """The member whose data is on its disk, even if etcd has removed it."""
     uploaded_snapshot: bytes | None = None
+    recovery_error: str = ""
+    """Why a bootstrap from a snapshot has failed. From 1.15, Talos reports it until etcd starts or the node reboots."""
+    recovery_seconds: float = 0.0
+    interrupted_learner: int = 0
+    """The ID of a learner that has left only its marker on the disk, as it does from 1.15."""
+    etcd_config: str = ""
+    """The config that etcd was started with, while Talos 1.15 has yet to restart it for the active one."""
+    etcd_stop_seconds: float = 0.15
+    etcd_start_seconds: float = 0.15
+    etcd_restarts: int = 0
     services: dict = field(default_factory=dict)
     """Replaces a service's state, health and message until the next boot. None removes the service."""
     resources: dict = field(default_factory=dict)
@@ -104,6 +116,11 @@ class Machine:
     @property
     def is_before_1_13(self):
         return contract_of(self.version) < contract_of("v1.13")
+
+    @property
+    def manages_etcd(self):
+        """Whether controllers start and restart etcd, and report its membership."""
+        return contract_of(self.version) >= contract_of("v1.15")
 
     @property
     def is_up(self):
@@ -136,7 +153,13 @@ class Machine:
             return None
         if self.member is None:
             return "Preparing"
-        return "Running" if self.member in self.cluster.etcd.members else "Waiting"
+        return "Running" if self.member in self.cluster.etcd.members and not self._etcd_crashes else "Waiting"
+
+    @property
+    def _etcd_crashes(self):
+        defects = self.cluster.defects
+        is_selected = self.name in (defects.only or {self.name})
+        return is_selected and any(cause in (self.etcd_config or self.config) for cause in defects.etcd)
 
     @property
     def is_waiting_to_join(self):
@@ -152,6 +175,10 @@ class Machine:
         return {name: service for name, service in services.items() if service}
 
     def _etcd_service(self):
+        if self.manages_etcd and self.member is None:
+            return None
+        if self.member and self._etcd_crashes:
+            return _ETCD_CRASHED
         if self.etcd_state != "Running":
             return {None: None, "Preparing": _PREPARING}.get(self.etcd_state, (self.etcd_state, False, ""))
         if not self.etcd_leader:
@@ -169,6 +196,7 @@ class Machine:
     def activate(self, config):
         """Run a config. Another kubelet image restarts the kubelet."""
         kubelet, ran_kubelet = self.image_of(KUBELET.name), self.runs_kubelet
+        self._follow_etcd_settings(config)
         self.config = config
         if is_affected(self, self.cluster.defects.kubelet):
             self.cluster.clock.later(NODE_GRACE, self._expire_node)
@@ -178,6 +206,29 @@ class Machine:
         if self.image_of(KUBELET.name) != kubelet and self.name in self.cluster.kubernetes.nodes:
             node_info = self.cluster.kubernetes.nodes[self.name]["status"]["nodeInfo"]
             node_info["kubeletVersion"] = tag(self.image_of(KUBELET.name))
+
+    def _follow_etcd_settings(self, config):
+        """The old process stays healthy for a while."""
+        if not (self.manages_etcd and self.member and self.stage is Stage.RUNNING):
+            return
+        running, boots = self.etcd_config or self.active_config, self.boots
+
+        def stop():
+            if self.boots != boots or not self.etcd_config:
+                return
+            if settings_in(self.etcd_config).restarts_for(settings_in(self.active_config)):
+                self.services["etcd"] = _PREPARING
+                self.etcd_restarts += 1
+                self.cluster.clock.later(self.etcd_start_seconds, start)
+            self.etcd_config = ""
+
+        def start():
+            if self.boots == boots:
+                self.services.pop("etcd", None)
+
+        if settings_in(running).restarts_for(settings_in(config)):
+            self.etcd_config = running
+            self.cluster.clock.later(self.etcd_stop_seconds, stop)
 
     def try_config(self, config, seconds):
         """Run a config without storing it, and revert it unless an apply or a boot comes first."""
@@ -193,14 +244,20 @@ class Machine:
         self.cluster.clock.later(seconds, revert)
 
     def image_of(self, component):
+        if component == "etcd" and self.manages_etcd:
+            return settings_in(self.active_config).image
         registry = "ghcr.io/siderolabs" if component == KUBELET.name else "registry.k8s.io"
         return _images(self.active_config).get(component, f"{registry}/{component}:{KUBERNETES}")
 
     @property
     def service_images(self):
-        return {self.image_of(name) for name in (KUBELET.name, "etcd") if name not in self.lacks_images}
+        """From 1.15, Talos pulls etcd only when it starts the member."""
+        names = (KUBELET.name,) if self.manages_etcd and self.member is None else (KUBELET.name, "etcd")
+        return {self.image_of(name) for name in names if name not in self.lacks_images}
 
     def join_etcd(self):
+        self.recovery_error = ""
+        self.interrupted_learner = 0
         self.member = self.cluster.etcd.add(self.hostname, self.address)
 
     def stop_etcd(self):
@@ -221,6 +278,7 @@ class Machine:
         self.is_on = True
         self.boots += 1
         self.services = {}
+        self.recovery_error = self.etcd_config = ""
         if self.stage is not Stage.MAINTENANCE:
             self.start_boot(at_once=at_once)
 

@@ -156,6 +156,7 @@ def _reset(machine, request):
         labels = [partition.label for partition in request.system_partitions_to_wipe] or ["STATE", "EPHEMERAL"]
         if "EPHEMERAL" in labels:
             machine.member = None
+            machine.interrupted_learner = 0
         if "STATE" in labels:
             machine.stage = Stage.MAINTENANCE
 

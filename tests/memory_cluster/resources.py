@@ -5,6 +5,7 @@ from google.protobuf.json_format import ParseDict
 from talos_stacks.clients.talos.gen import kubernetes_pb2
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.clients.talos.models import Stage
+from tests.memory_cluster import etcd_spec
 
 API_SERVER = "kube-apiserver"
 CONTAINER_ID = "0a1b"
@@ -27,19 +28,22 @@ _EMPTY = (
 
 
 def _machine_statuses(machine):
-    """The boot lasts until etcd has become healthy or has failed. A machine that goes down stays ready."""
+    """Up to 1.14, the boot lasts until etcd has become healthy or has failed. A machine that goes down stays ready."""
     problems = [
         f"{name} not {'healthy' if state == 'Running' else 'running'}"
         for name, (state, healthy, _) in machine.service_states.items()
         if not (state == "Running" and healthy)
     ]
+    if machine.manages_etcd and machine.is_control_plane and "etcd" not in machine.service_states:
+        problems.append("etcd not running")
     unmet = dict.fromkeys(machine.unmet, "") | ({"services": ", ".join(problems)} if problems else {})
     if machine.is_up and not machine.runs_kubelet:
         unmet["nodeReady"] = f'node "{machine.name}" is not ready'
     is_joining = machine.is_waiting_to_join or (
         machine.etcd_state == "Running" and machine.member and machine.member.is_learner
     )
-    stage = Stage.BOOTING if machine.stage is Stage.RUNNING and is_joining else machine.stage
+    holds_boot = is_joining and not machine.manages_etcd
+    stage = Stage.BOOTING if machine.stage is Stage.RUNNING and holds_boot else machine.stage
     conditions = [{"name": name, "reason": reason} for name, reason in unmet.items()]
     status = {"ready": not unmet, "unmet_conditions": conditions}
     return {"machine": specs.MachineStatusSpec(stage=stage.value, status=status)}
@@ -107,13 +111,17 @@ RESOURCES = {
     "ControllerManagerConfigs": _pod_config("kube-controller-manager", specs.ControllerManagerConfigSpec),
     "DiscoveredVolumes": _discovered_volumes,
     "Disks": _disks,
-    "EtcdSpecs": lambda machine: {"etcd": specs.EtcdSpecSpec(image=machine.image_of("etcd"))},
+    "EtcdMembershipStatuses": etcd_spec.membership_statuses,
+    "EtcdServiceSpecs": etcd_spec.service_specs,
+    "EtcdSpecs": etcd_spec.etcd_specs,
     "ExtensionStatuses": _extensions,
     "Infos": lambda machine: {"current": specs.InfoSpec(cluster_name=machine.cluster_name)},
     "KubeletSpecs": lambda machine: {"kubelet": specs.KubeletSpecSpec(image=machine.image_of("kubelet"))},
     "MachineConfigs": _machine_configs,
     "MachineStatuses": _machine_statuses,
     "Nodenames": lambda machine: {"nodename": kubernetes_pb2.NodenameSpec(nodename=machine.hostname)},
+    "PKIStatuses": etcd_spec.pki_statuses,
+    "SecretStatuses": etcd_spec.secret_statuses,
     "SchedulerConfigs": _pod_config("kube-scheduler", specs.SchedulerConfigSpec),
     "StaticPods": _static_pods,
     "SystemDisks": _system_disks,

@@ -13,7 +13,7 @@ from grpclib.const import Handler
 from talos_stacks.clients.talos.gen.machine_pb2 import MachineStatusEvent
 from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec, UnattendedInstallStatusSpec
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.machine import sequences, system_disk
+from talos_stacks.simulator.machine import releases, sequences, system_disk
 from talos_stacks.simulator.machine.apid import ApiPort
 from talos_stacks.simulator.machine.configuration import ConfigRejectedError, parse_config, validate_config
 from talos_stacks.simulator.machine.context import BootContext, ControllerLog, KernelLog, Routing
@@ -37,6 +37,7 @@ from talos_stacks.simulator.machine.sequences import POWER_CYCLE, SHUTDOWN
 from talos_stacks.simulator.machine.services import status
 from talos_stacks.simulator.machine.services.etcd import Etcd
 from talos_stacks.simulator.machine.services.kubelet import Kubelet, apply_node, node_spec
+from talos_stacks.simulator.machine.services.managed_etcd import ManagedEtcd
 from talos_stacks.simulator.machine.services.vip import VipElection
 from talos_stacks.simulator.machine.settings import FATAL, RETRY, STOP, Settings
 from talos_stacks.simulator.machine.views import Container, NodeView, Reports
@@ -344,7 +345,7 @@ class BootSession:
 
     def start_control_plane(self) -> None:
         """Start etcd, the control plane components and the VIP elections."""
-        self.etcd = Etcd(self)
+        self.etcd = ManagedEtcd(self) if releases.minor(self.entry.version) >= releases.MANAGED_ETCD else Etcd(self)
         programs = self.simulation.kubernetes
         self.kubeapi = ControlPlane(self, programs) if programs else KubeApi(self)
         self.start_service(self.etcd.run())

@@ -92,6 +92,8 @@ class Simulation:
     """The names of the machines that have the pod of the ``budget-at-zero`` fault."""
     members: dict[int, str] = field(default_factory=dict)
     """Machine names by etcd member ID."""
+    etcd_clusters: dict[str, str] = field(default_factory=dict)
+    """The journal's name of each etcd cluster, by the fingerprint of a CA that its members have accepted."""
     service_accounts_lock: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held by the control plane node that serves ``kubernetesTalosAPIAccess``. The others queue, as on Talos."""
     registrations: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(8))

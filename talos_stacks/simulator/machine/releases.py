@@ -1,4 +1,4 @@
-"""Behavior that differs between Talos releases, by minor version. Covers Talos 1.10 to 1.14."""
+"""Behavior that differs between Talos releases, by minor version. Covers Talos 1.10 to 1.15."""
 
 LIFECYCLE_SERVICE = 13
 """First minor version with LifecycleService and ImageService."""
@@ -30,6 +30,8 @@ REGISTERS_TAINTS = 14
 """First minor version whose kubelet registers with the taints of the configuration."""
 SECURE_TIME = 14
 """First minor version that can use NTS, and does so for the default time server."""
+MANAGED_ETCD = 15
+"""First minor version whose controllers start and restart etcd, and report its membership (controllers/etcd)."""
 INVENTORY = 13
 """First minor version that keeps an inventory of the Kubernetes objects it created, and never recreates them."""
 # An installer accepts hosts up to _BEHIND minor versions older than itself, and less than _AHEAD newer.

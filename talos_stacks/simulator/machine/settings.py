@@ -14,6 +14,7 @@ from talos_stacks.simulator.machine.documents import Document, decode_ca, find_s
 from talos_stacks.simulator.machine.pki import CertificateAuthority
 
 _SERVICE_ACCOUNT = "KubeServiceAccountConfig"
+_ETCD_CA = "EtcdCAConfig"
 BOOT = 20.0  # from power-on until the Talos API serves
 FIRMWARE = 10.0  # from a reboot to the next boot; a client that polls every second must notice the outage
 INSTALL = 24.0  # writing the disk, after the pull of the installer
@@ -97,7 +98,15 @@ class Settings:
     @cached_property
     def etcd_ca(self) -> CertificateAuthority:
         """The etcd CA, which only control plane nodes have."""
+        if issuing := section(self.document(_ETCD_CA).get("issuingCA")):
+            return CertificateAuthority(str(issuing.get("cert") or "").encode(), str(issuing.get("key") or "").encode())
         return decode_ca(section(self.cluster.get("etcd")).get("ca"))
+
+    @cached_property
+    def accepted_etcd_cas(self) -> bytes:
+        """All CAs that etcd and its clients trust, in PEM."""
+        accepted = (str(ca).encode() for ca in self.document(_ETCD_CA).get("acceptedCAs") or ())
+        return b"\n".join([self.etcd_ca.crt, *accepted])
 
     @cached_property
     def kubernetes_ca(self) -> CertificateAuthority:

@@ -103,7 +103,11 @@ class EtcdView(Protocol):
     state: str
     message: str
     healthy: bool
-    bootstrap_failed: bool
+    address: str
+
+    @property
+    def holds_boot(self) -> bool:
+        """Whether the boot sequence still waits for the service."""
 
     @property
     def member(self) -> int:

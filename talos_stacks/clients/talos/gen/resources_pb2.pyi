@@ -550,20 +550,197 @@ class EtcdSpecSpec(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class Values(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        VALUES_FIELD_NUMBER: _builtins.int
+        @_builtins.property
+        def values(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+        def __init__(
+            self,
+            *,
+            values: _abc.Iterable[_builtins.str] | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["values", b"values"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+    @_typing.final
+    class ExtraArgsEntry(_message.Message):
+        DESCRIPTOR: _descriptor.Descriptor
+
+        KEY_FIELD_NUMBER: _builtins.int
+        VALUE_FIELD_NUMBER: _builtins.int
+        key: _builtins.str
+        @_builtins.property
+        def value(self) -> Global___EtcdSpecSpec.Values: ...
+        def __init__(
+            self,
+            *,
+            key: _builtins.str = ...,
+            value: Global___EtcdSpecSpec.Values | None = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _typing.Literal["value", b"value"]  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["key", b"key", "value", b"value"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     IMAGE_FIELD_NUMBER: _builtins.int
+    LISTEN_PEER_ADDRESSES_FIELD_NUMBER: _builtins.int
+    EXTRA_ARGS_FIELD_NUMBER: _builtins.int
     image: _builtins.str
+    @_builtins.property
+    def listen_peer_addresses(self) -> _containers.RepeatedCompositeFieldContainer[Global___NetIP]: ...
+    @_builtins.property
+    def extra_args(self) -> _containers.MessageMap[_builtins.str, Global___EtcdSpecSpec.Values]: ...
     def __init__(
         self,
         *,
         image: _builtins.str = ...,
+        listen_peer_addresses: _abc.Iterable[Global___NetIP] | None = ...,
+        extra_args: _abc.Mapping[_builtins.str, Global___EtcdSpecSpec.Values] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["image", b"image"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["extra_args", b"extra_args", "image", b"image", "listen_peer_addresses", b"listen_peer_addresses"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___EtcdSpecSpec: _TypeAlias = EtcdSpecSpec  # noqa: Y015
+
+@_typing.final
+class EtcdMembershipStatusSpec(_message.Message):
+    """etcd: EtcdMembershipStatuses.etcd.talos.dev, id "etcd". From Talos 1.15."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    class _Phase:
+        ValueType = _typing.NewType("ValueType", _builtins.int)
+        V: _TypeAlias = ValueType  # noqa: Y015
+
+    class _PhaseEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[EtcdMembershipStatusSpec._Phase.ValueType], _builtins.type):
+        DESCRIPTOR: _descriptor.EnumDescriptor
+        PREPARING: EtcdMembershipStatusSpec._Phase.ValueType  # 0
+        JOINING: EtcdMembershipStatusSpec._Phase.ValueType  # 1
+        LEARNER: EtcdMembershipStatusSpec._Phase.ValueType  # 2
+        MEMBER: EtcdMembershipStatusSpec._Phase.ValueType  # 3
+        LEAVING: EtcdMembershipStatusSpec._Phase.ValueType  # 4
+        LEFT: EtcdMembershipStatusSpec._Phase.ValueType  # 5
+
+    class Phase(_Phase, metaclass=_PhaseEnumTypeWrapper): ...
+    PREPARING: EtcdMembershipStatusSpec.Phase.ValueType  # 0
+    JOINING: EtcdMembershipStatusSpec.Phase.ValueType  # 1
+    LEARNER: EtcdMembershipStatusSpec.Phase.ValueType  # 2
+    MEMBER: EtcdMembershipStatusSpec.Phase.ValueType  # 3
+    LEAVING: EtcdMembershipStatusSpec.Phase.ValueType  # 4
+    LEFT: EtcdMembershipStatusSpec.Phase.ValueType  # 5
+
+    PHASE_FIELD_NUMBER: _builtins.int
+    MEMBER_ID_FIELD_NUMBER: _builtins.int
+    ERROR_FIELD_NUMBER: _builtins.int
+    phase: Global___EtcdMembershipStatusSpec.Phase.ValueType
+    member_id: _builtins.str
+    error: _builtins.str
+    def __init__(
+        self,
+        *,
+        phase: Global___EtcdMembershipStatusSpec.Phase.ValueType = ...,
+        member_id: _builtins.str = ...,
+        error: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "member_id", b"member_id", "phase", b"phase"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___EtcdMembershipStatusSpec: _TypeAlias = EtcdMembershipStatusSpec  # noqa: Y015
+
+@_typing.final
+class EtcdServiceSpecSpec(_message.Message):
+    """etcd: EtcdServiceSpecs.etcd.talos.dev, id "etcd". From Talos 1.15. It changes between etcd's stop and its start."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    IMAGE_FIELD_NUMBER: _builtins.int
+    ARGS_FIELD_NUMBER: _builtins.int
+    CA_FINGERPRINT_FIELD_NUMBER: _builtins.int
+    image: _builtins.str
+    ca_fingerprint: _builtins.str
+    @_builtins.property
+    def args(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]: ...
+    def __init__(
+        self,
+        *,
+        image: _builtins.str = ...,
+        args: _abc.Iterable[_builtins.str] | None = ...,
+        ca_fingerprint: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["args", b"args", "ca_fingerprint", b"ca_fingerprint", "image", b"image"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___EtcdServiceSpecSpec: _TypeAlias = EtcdServiceSpecSpec  # noqa: Y015
+
+@_typing.final
+class EtcdPKIStatusSpec(_message.Message):
+    """etcd: PKIStatuses.etcd.talos.dev, id "etcd". It has the fingerprints from Talos 1.15."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    READY_FIELD_NUMBER: _builtins.int
+    CA_FINGERPRINT_FIELD_NUMBER: _builtins.int
+    ISSUING_CA_FINGERPRINT_FIELD_NUMBER: _builtins.int
+    ready: _builtins.bool
+    ca_fingerprint: _builtins.str
+    issuing_ca_fingerprint: _builtins.str
+    def __init__(
+        self,
+        *,
+        ready: _builtins.bool = ...,
+        ca_fingerprint: _builtins.str = ...,
+        issuing_ca_fingerprint: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["ca_fingerprint", b"ca_fingerprint", "issuing_ca_fingerprint", b"issuing_ca_fingerprint", "ready", b"ready"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___EtcdPKIStatusSpec: _TypeAlias = EtcdPKIStatusSpec  # noqa: Y015
+
+@_typing.final
+class SecretsStatusSpec(_message.Message):
+    """controlplane: SecretStatuses.kubernetes.talos.dev, id "static-pods". It has the fingerprints from Talos 1.15."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    READY_FIELD_NUMBER: _builtins.int
+    ETCD_CA_FINGERPRINT_FIELD_NUMBER: _builtins.int
+    ETCD_ISSUING_CA_FINGERPRINT_FIELD_NUMBER: _builtins.int
+    ready: _builtins.bool
+    etcd_ca_fingerprint: _builtins.str
+    etcd_issuing_ca_fingerprint: _builtins.str
+    def __init__(
+        self,
+        *,
+        ready: _builtins.bool = ...,
+        etcd_ca_fingerprint: _builtins.str = ...,
+        etcd_issuing_ca_fingerprint: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["etcd_ca_fingerprint", b"etcd_ca_fingerprint", "etcd_issuing_ca_fingerprint", b"etcd_issuing_ca_fingerprint", "ready", b"ready"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___SecretsStatusSpec: _TypeAlias = SecretsStatusSpec  # noqa: Y015
 
 @_typing.final
 class KubeletSpecSpec(_message.Message):

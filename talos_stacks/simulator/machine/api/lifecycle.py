@@ -47,7 +47,9 @@ async def _bootstrap(call: Call) -> machine_pb2.BootstrapResponse:
     require_control_plane(call, "bootstrap")
     if not is_synchronized(session):
         raise GRPCError(Status.FAILED_PRECONDITION, "time is not in sync yet")
-    if session.etcd is None or session.etcd.process.has_data or session.etcd.bootstrapping:
+    if session.etcd and session.etcd.not_ready:
+        raise GRPCError(Status.FAILED_PRECONDITION, session.etcd.not_ready)
+    if session.etcd is None or session.etcd.is_member:
         raise GRPCError(Status.ALREADY_EXISTS, "etcd data directory is not empty")
     request = call.request
     session.etcd.bootstrap(recover=request.recover_etcd, skip_hash_check=request.recover_skip_hash_check)
@@ -140,7 +142,7 @@ async def _reset(session: BootSession, request: machine_pb2.ResetRequest, labels
     if request.graceful and await drain.cordon(session):
         await drain.drain(session)
     await session.stop_pods()
-    if request.graceful and session.etcd and session.etcd.process.alive:
+    if request.graceful and session.etcd and session.etcd.can_leave:
         try:
             await session.etcd.leave()
         except EtcdError as error:

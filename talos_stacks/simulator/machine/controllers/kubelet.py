@@ -18,10 +18,13 @@ from talos_stacks.simulator.machine.documents import Document, section
 from talos_stacks.simulator.machine.flags import extra_flags, flag_error
 from talos_stacks.simulator.machine.resources import kubernetes as resources
 from talos_stacks.simulator.machine.resources.base import ResourceContext
+from talos_stacks.simulator.machine.services.etcd_spec import fingerprint
 from talos_stacks.simulator.machine.settings import CERTIFICATES, RETRY, STATIC_POD_POLL, STOP
 from talos_stacks.simulator.machine.views import Pod
 
 _DEFAULT_IMAGE = "ghcr.io/siderolabs/kubelet:v1.36.2"
+_ETCD_CAS = "talos.dev/etcd-ca-fingerprint"
+"""The annotation that replaces the API server's pod for other etcd CAs (Talos v1.15.0, k8stemplates/apiserver.go)."""
 
 _PIDS = itertools.count(2000)
 
@@ -144,6 +147,8 @@ class StaticPods:
             if releases.minor(session.entry.version) < releases.SCHEDULER_APART:
                 files.append(resources.version_of(session, resources.SCHEDULER))
             versions[CONFIG_FILE_VERSION] = "".join(files)
+            if releases.minor(session.entry.version) >= releases.MANAGED_ETCD:
+                versions[_ETCD_CAS] = fingerprint(session.settings.accepted_etcd_cas)
         flags = extra_flags(session.settings.component(resources.SECTIONS[app]))
         return Pod(app, resources.image_of(session, app), flags, versions)
 

@@ -7,9 +7,9 @@ from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.image_factory.images import extensions_in
 from talos_stacks.simulator.machine.context import is_synchronized
-from talos_stacks.simulator.machine.pulls import etcd_image
 from talos_stacks.simulator.machine.resources import base
 from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType
+from talos_stacks.simulator.machine.resources.etcd import ETCD
 from talos_stacks.simulator.machine.resources.hardware import BLOCK, NETWORK, SYSTEM
 from talos_stacks.simulator.machine.resources.kubernetes import KUBERNETES
 from talos_stacks.simulator.machine.services import status
@@ -26,17 +26,6 @@ def _services(session: ResourceContext) -> Iterator[Item]:
             yield Item(
                 service.id, base.message((1, True), (2, bool(service.healthy)), (3, unknown)), json.dumps(yaml_spec)
             )
-
-
-def _etcd_member(session: ResourceContext) -> Iterator[Item]:
-    if session.etcd and session.etcd.member:
-        member = f"{session.etcd.member:016x}"
-        yield Item("local", base.message((1, member)), json.dumps({"memberID": member}))
-
-
-def _etcd_spec(session: ResourceContext) -> Iterator[Item]:
-    if session.settings.is_control_plane:
-        yield Item.of("etcd", specs.EtcdSpecSpec(image=etcd_image(session)))
 
 
 def _cmdline(session: ResourceContext) -> Iterator[Item]:
@@ -183,8 +172,7 @@ RESOURCE_TYPES: tuple[ResourceType, ...] = (
     *BLOCK,
     *NETWORK,
     ResourceType("Services.v1alpha1.talos.dev", "runtime", ("svc",), _services, columns=_SERVICE_COLUMNS),
-    ResourceType("EtcdMembers.etcd.talos.dev", "etcd", (), _etcd_member, columns=(("Member ID", "{.memberID}"),)),
-    ResourceType("EtcdSpecs.etcd.talos.dev", "etcd", (), _etcd_spec),
+    *ETCD,
     ResourceType("KernelCmdlines.runtime.talos.dev", "runtime", ("cmdline",), _cmdline),
     ResourceType("AddressSpecs.net.talos.dev", "network-config", (), _vips),
     *KUBERNETES,

@@ -1,9 +1,9 @@
-"""The etcd service of a control plane node: wait, bootstrap or join, get promoted, and leave."""
+"""The etcd service of a control plane node up to Talos 1.14: wait, bootstrap or join, get promoted, and leave."""
 
 import asyncio
 import contextlib
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import links, pulls
@@ -16,16 +16,16 @@ from talos_stacks.simulator.machine.pki import client_context
 from talos_stacks.simulator.machine.services import etcd_member
 from talos_stacks.simulator.machine.services.endpoints import api_servers
 from talos_stacks.simulator.machine.services.etcd_member import EtcdProcess, MembershipRecorder, peer_url
+from talos_stacks.simulator.machine.services.etcd_spec import select_addresses
 
-# Talos's intervals and timeouts, in simulated seconds. The real etcd is polled at most every _POLL real seconds.
-_JOIN_INTERVAL = 3.0
+# Talos's intervals and timeouts, in simulated seconds. The real etcd is polled at most every POLL real seconds.
+JOIN_INTERVAL = 3.0
 _JOIN_TIMEOUT = 1800.0  # then the service stays failed until a bootstrap or a reboot
 _MIN_TIMEOUT = 60.0  # lower bound of the join timeout, in real seconds
 _PROMOTE_INTERVAL = 15.0
-_PROMOTE_TIMEOUT = 600.0  # a learner that has not caught up by then stays a learner until the service restarts
 _RESTART_DELAY = 5.0
 _HEALTH_INTERVAL = 20.0
-_POLL = 0.2
+POLL = 0.2
 _LEAVE_ATTEMPTS = 30
 _QUOTA = "quota-backend-bytes"  # the only one of cluster.etcd.extraArgs that reaches the real etcd
 # Service messages, from the recordings controlplane-learner and controlplane-quorum-lost.
@@ -38,6 +38,9 @@ _NO_QUORUM = "context deadline exceeded"
 class Etcd:
     """The etcd service of one boot. It manages the etcd process and this machine's cluster membership."""
 
+    _promote_timeout = 600.0
+    """A learner that has not caught up by then stays a learner until the service restarts."""
+
     def __init__(self, session: BootContext) -> None:
         self._session = session
         self._machine = session.machine
@@ -45,13 +48,13 @@ class Etcd:
         self.process = EtcdProcess(self._simulation.etcd, session.machine.directory)
         self.state, self.message, self.healthy = "Waiting", 'Waiting for service "cri" to be "up"', False
         self._bootstrap = asyncio.Event()
-        self.bootstrap_failed = self.has_run = False
+        self._bootstrap_failed = self.has_run = False
         self._pulling: asyncio.Task[None] | None = None
         self._recover = self._skip_hash_check = self._left = False
         self._leaving = asyncio.Lock()
         self._http: Client | None = None
         self._learner = 0
-        self._address = session.address  # etcd listens only on the address that the machine had at its start
+        self.address = session.address  # etcd listens only on the address that the machine had at its start
         self._advertised: list[str] = []
         self._membership = MembershipRecorder(self._machine, session.settings.etcd_ca)
 
@@ -64,14 +67,34 @@ class Etcd:
     def alive(self) -> bool:
         return self.process.alive
 
+    @property
+    def holds_boot(self) -> bool:
+        """Whether the boot waits for etcd. It does not after a failed bootstrap (services/etcd.go, BootstrapEtcd)."""
+        return not (self.healthy or self._bootstrap_failed)
+
+    @property
+    def can_leave(self) -> bool:
+        """Whether a graceful reset tries to leave the cluster."""
+        return self.alive
+
+    @property
+    def is_member(self) -> bool:
+        """Whether a bootstrap is rejected because there is data, or soon will be."""
+        return self.process.has_data or self.bootstrapping
+
+    @property
+    def not_ready(self) -> str:
+        """Why a bootstrap is not possible now, or an empty string."""
+        return ""
+
     def local(self) -> EtcdClient:
         """Return a client for this member. Raises EtcdError if the service has not started."""
-        return self.at([self._address])
+        return self.at([self.address])
 
     def cluster(self) -> EtcdClient:
         """Return a client for the running members on all control plane nodes, this one first."""
         others = [host for host in self._peer_hosts() if host != self._session.address]
-        return self.at([self._address, *others] if self.process.alive else others)
+        return self.at([self.address, *others] if self.process.alive else others)
 
     @property
     def bootstrapping(self) -> bool:
@@ -94,31 +117,50 @@ class Etcd:
         """Start the member, and restart it whenever it exits, until canceled."""
         while not is_synchronized(self._session):
             self.message = "Waiting for time sync"
-            await self._session.clock.sleep(_JOIN_INTERVAL, at_least=_POLL)
+            await self._session.clock.sleep(JOIN_INTERVAL, at_least=POLL)
         await self._pull()
-        pair = self.process.write_certificates(self._session.settings.etcd_ca, self._session.hostname, self._address)
-        self._http = Client(client_context(self._session.settings.etcd_ca.crt, pair))
-        quota = {name: value for name, value in extra_flags(self._session.settings.component("etcd")) if name == _QUOTA}
+        self._issue_certificates()
+        quota = self._quota()
         initial = {} if self.process.has_data else await self._join_or_bootstrap()
         while True:
-            await self.process.start(self._session.hostname, self._address, initial | quota)
-            self.state, self.message, self.has_run = "Running", _STARTED, True
-            stall = self.process.stall(lambda: self._machine.fault_value("etcd-slow", "stalls"))
-            watch = asyncio.gather(*map(self._session.spawn, (self._watch_health(), self._promote(), stall)))
-            try:
-                code = await self.process.wait()
-                # A removed member exits, possibly before `leave` has its response. It is no lost voter by then.
-                async with self._leaving:
-                    pass
-            finally:
-                watch.cancel()
-                await asyncio.gather(watch, return_exceptions=True)
-                self._mark_down("stopped")
+            await self._run_process(initial | quota)
             if self._left:
                 return
-            failure = f'task "etcd" failed: exit code {128 - code if code < 0 else code}'
-            self.state, self.message = "Waiting", f"Error running Containerd(etcd), going to restart forever: {failure}"
-            await self._session.clock.sleep(_RESTART_DELAY, at_least=1.0)
+            await self._wait_for_restart()
+
+    def _issue_certificates(self) -> None:
+        settings = self._session.settings
+        accepted = settings.accepted_etcd_cas
+        pair = self.process.write_certificates(settings.etcd_ca, self._session.hostname, self.address, accepted)
+        self._membership.accept(accepted)
+        if self._http:
+            self._http.close()
+        self._http = Client(client_context(accepted, pair))
+
+    def _quota(self) -> dict[str, str]:
+        return {name: value for name, value in extra_flags(self._session.settings.component("etcd")) if name == _QUOTA}
+
+    async def _run_process(self, arguments: Mapping[str, str]) -> None:
+        """Run etcd with its health check, until it exits."""
+        await self.process.start(self._session.hostname, self.address, arguments)
+        self.state, self.message, self.has_run = "Running", _STARTED, True
+        stall = self.process.stall(lambda: self._machine.fault_value("etcd-slow", "stalls"))
+        watch = asyncio.gather(*map(self._session.spawn, (self._watch_health(), self._promote(), stall)))
+        try:
+            await self.process.wait()
+            # A removed member exits, possibly before `leave` has its response. It is no lost voter by then.
+            async with self._leaving:
+                pass
+        finally:
+            watch.cancel()
+            await asyncio.gather(watch, return_exceptions=True)
+            self._mark_down("stopped")
+
+    async def _wait_for_restart(self) -> None:
+        code = await self.process.wait()
+        failure = f'task "etcd" failed: exit code {128 - code if code < 0 else code}'
+        self.state, self.message = "Waiting", f"Error running Containerd(etcd), going to restart forever: {failure}"
+        await self._session.clock.sleep(_RESTART_DELAY, at_least=1.0)
 
     async def stop(self, *, power_loss: bool) -> None:
         """Stop the process: gracefully, or immediately on a power loss."""
@@ -220,7 +262,7 @@ class Etcd:
             with contextlib.suppress(EtcdError):
                 return await self._join()
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._bootstrap.wait(), clock.real(_JOIN_INTERVAL, at_least=_POLL))
+                await asyncio.wait_for(self._bootstrap.wait(), clock.real(JOIN_INTERVAL, at_least=POLL))
 
     async def _create_cluster(self) -> dict[str, str] | None:
         session, cluster = self._session, self._membership.cluster
@@ -243,7 +285,7 @@ class Etcd:
 
     def _fail(self, event: JournalEvent, reason: str) -> None:
         """Fail the service before etcd starts. Talos does not retry: only a bootstrap or a reboot starts it again."""
-        self.bootstrap_failed = self.bootstrap_failed or self.bootstrapping
+        self._bootstrap_failed = self._bootstrap_failed or self.bootstrapping
         self.state, self.message = "Failed", f"Failed to run pre stage: {reason}"
         self._bootstrap.clear()
         self._machine.record(event, why=reason)
@@ -258,17 +300,20 @@ class Etcd:
 
     async def _promote(self) -> None:
         clock = self._session.clock
-        deadline = time.monotonic() + _PROMOTE_TIMEOUT  # real seconds, like the timeouts of an update that waits for it
+        deadline = time.monotonic() + self._promote_timeout  # real seconds, like the timeouts of an update
         while time.monotonic() < deadline:
-            await clock.sleep(_PROMOTE_INTERVAL, at_least=_POLL)
+            await clock.sleep(_PROMOTE_INTERVAL, at_least=POLL)
             behind = self._machine.fault("etcd-behind")
             for host in await self._candidate_hosts() if self._learner and not behind else ():
                 with contextlib.suppress(EtcdError):
                     await self.at([host]).promote(self._learner)
-                    self._learner = 0
-                    self._membership.record_up()
-                    self._machine.record(JournalEvent.ETCD_VOTING, cluster=self._membership.cluster)
+                    self._note_promotion()
                     break
+
+    def _note_promotion(self) -> None:
+        self._learner = 0
+        self._membership.record_up()
+        self._machine.record(JournalEvent.ETCD_VOTING, cluster=self._membership.cluster)
 
     async def _watch_health(self) -> None:
         first_check = time.monotonic() + _FIRST_CHECK
@@ -292,7 +337,7 @@ class Etcd:
                 if self.healthy:
                     await self._advertise()
             await self._session.clock.sleep(
-                _HEALTH_INTERVAL if self.healthy else 1.0, at_least=1.0 if self.healthy else _POLL
+                _HEALTH_INTERVAL if self.healthy else 1.0, at_least=1.0 if self.healthy else POLL
             )
 
     async def _advertise(self) -> None:
@@ -304,7 +349,7 @@ class Etcd:
         if not urls or urls == self._advertised:
             return
         members = await self.local().members()
-        if len(members) > 1 and not _has_address(self._session, self._address):
+        if len(members) > 1 and not _has_address(self._session, self.address):
             return
         if any(member.id == self.member and set(member.peer_urls) != set(urls) for member in members):
             await self.local().set_peer_urls(self.member, urls)
@@ -316,12 +361,8 @@ class Etcd:
 
 
 def _advertised_addresses(session: BootContext) -> list[str]:
-    """Return the primary address and those of the loopback link, if ``advertisedSubnets`` selects them."""
     subnets = session.settings.component("etcd").get("advertisedSubnets")
-    if not subnets:
-        return [session.address]
-    candidates = dict.fromkeys((session.address, *links.loopback_addresses(session.settings.documents)))
-    return links.select_addresses(candidates, subnets)
+    return select_addresses(session, subnets) if subnets else [session.address]
 
 
 def _has_address(session: BootContext, address: str) -> bool:

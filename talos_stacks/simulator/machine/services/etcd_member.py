@@ -5,6 +5,9 @@ import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from cryptography import x509
+from cryptography.hazmat.primitives.serialization import Encoding
+
 from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.machinery.pki import CLIENT_AUTH, SERVER_AUTH
 from talos_stacks.simulator.journal import JournalEvent
@@ -43,18 +46,21 @@ class EtcdProcess:
     def wipe(self) -> None:
         shutil.rmtree(self.data, ignore_errors=True)
 
-    def write_certificates(self, authority: CertificateAuthority, name: str, address: str) -> CertKeyPair:
+    def write_certificates(
+        self, authority: CertificateAuthority, name: str, address: str, accepted: bytes = b""
+    ) -> CertKeyPair:
         """Write the certificates that Talos issues for etcd, and return the client certificate.
+
+        ``accepted`` has all trusted CAs, if there are more than ``authority``.
 
         The peer client certificate has no IP SAN, because on loopback a connection can come from any of the addresses.
         """
-        shutil.rmtree(self.pki, ignore_errors=True)
-        self.pki.mkdir(parents=True, mode=0o700)
+        self.pki.mkdir(parents=True, mode=0o700, exist_ok=True)
         hosts = [name, "localhost", address, "127.0.0.1"]
         server = authority.issue(name, [SERVER_AUTH, CLIENT_AUTH], hosts=hosts)
         client = authority.issue("talos", [CLIENT_AUTH])
         for file, data in (
-            ("ca.crt", authority.crt),
+            ("ca.crt", accepted or authority.crt),
             *(("server.crt", server.crt), ("server.key", server.key)),
             *(("client.crt", client.crt), ("client.key", client.key)),
         ):
@@ -159,8 +165,15 @@ class MembershipRecorder:
     def __init__(self, host: PoweredMachine, authority: CertificateAuthority) -> None:
         """The member starts as down. ``authority`` is the etcd CA, which identifies the cluster."""
         self._host, self._members = host, host.simulation.members
-        self.cluster = f"etcd-{authority.fingerprint[:16]}"
+        self._clusters = host.simulation.etcd_clusters
+        self.cluster = self._clusters.get(authority.fingerprint, f"etcd-{authority.fingerprint[:16]}")
         self._up = self._healthy = False
+
+    def accept(self, authorities: bytes) -> None:
+        """Let each of these PEM CAs identify this cluster, which so keeps its name through a rotation."""
+        for certificate in x509.load_pem_x509_certificates(authorities):
+            authority = CertificateAuthority(certificate.public_bytes(Encoding.PEM))
+            self._clusters.setdefault(authority.fingerprint, self.cluster)
 
     def set_member_id(self, member: int) -> None:
         self._host.member = member

@@ -96,7 +96,7 @@ def _services(session: ServiceContext) -> Iterator[Service]:
     yield _kubelet(session)
     if session.settings.is_control_plane:
         yield Service("trustd")
-    if session.etcd:
+    if session.etcd and session.etcd.state:
         yield _etcd(session.etcd)
 
 
@@ -124,11 +124,8 @@ def unmet_conditions(session: ServiceContext) -> tuple[tuple[str, str], ...]:
 
 
 def are_services_up(session: ServiceContext) -> bool:
-    """Return whether every service is running and healthy, which ends the boot sequence.
-
-    The boot does not wait for an etcd whose bootstrap has failed (``BootstrapEtcd`` in Talos's services/etcd.go).
-    """
-    etcd = session.etcd is not None and (session.etcd.healthy or session.etcd.bootstrap_failed)
+    """Return whether every service is running and healthy, which ends the boot sequence."""
+    etcd = session.etcd is not None and not session.etcd.holds_boot
     core_is_up = session.cri and session.kubelet.running and (etcd or not session.settings.is_control_plane)
     return core_is_up and not _waiting_extensions(session)
 

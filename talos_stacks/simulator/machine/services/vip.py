@@ -27,7 +27,6 @@ class VipElection:
         self._session = session
         self._kubeapi = kubeapi
         self._key = f"talos:v1:vip:election:{ip}"
-        self._address = session.address  # etcd listens only on the address that the machine had at its start
         self._lease = ""
         self._stopped = False
         self._rounds_to_skip = 0  # remaining rounds in which this node does not campaign
@@ -74,7 +73,8 @@ class VipElection:
         members = [peer.address for peer in peers if peer.etcd and peer.etcd.alive]
         if not members:
             return False
-        return session.address != self._address or not any(map(session.can_send_to, members))
+        has_moved = session.etcd is not None and session.etcd.address != session.address
+        return has_moved or not any(map(session.can_send_to, members))
 
     async def _run_round(self) -> None:
         etcd = self._session.etcd
