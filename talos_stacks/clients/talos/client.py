@@ -30,6 +30,7 @@ from talos_stacks.clients.talos.models import (
     Disk,
     EtcdAlarm,
     EtcdMember,
+    EtcdMembership,
     EtcdStatus,
     InstallResult,
     MachineStatus,
@@ -447,6 +448,16 @@ class Client:
         response = await (self._if_etcd_runs(call) if local else call)
         return tuple(decode.etcd_member(member) for member in self._connection.single(response.messages).members)
 
+    async def etcd_membership(self) -> EtcdMembership:
+        """Return the node's own report of its membership. Fails with PERMISSION_DENIED before Talos 1.15.
+
+        A node that has no report yet is still preparing, which is what an empty spec says.
+        """
+        listed = await self._list("etcd", "EtcdMembershipStatuses.etcd.talos.dev")
+        return self._require(
+            decode.etcd_membership(listed[0].spec.proto_spec if listed else b""), "the etcd membership"
+        )
+
     async def etcd_status(self) -> EtcdStatus:
         """Return the status of this node's etcd member."""
         response = await self._if_etcd_runs(self._query(self._machine.EtcdStatus, Empty()))
@@ -510,9 +521,10 @@ class Client:
                 etcd = (await self.services()).get("etcd")
             except TalosError:
                 return
-            if etcd and etcd.state != "Running":
-                hint = f"see `talosctl -n {self._relay_to or self.address} service etcd` for why it is not running"
-                message = f"etcd is {etcd.state}: {etcd.message}"
+            if etcd is None or etcd.state != "Running":
+                command = "service etcd" if etcd else "dmesg"
+                hint = f"see `talosctl -n {self._relay_to or self.address} {command}` for why it is not running"
+                message = f"etcd is {etcd.state}: {etcd.message}" if etcd else "etcd has not started"
                 raise self._connection.error(Code.FAILED_PRECONDITION, message, hint=hint)
 
         return await hedged(call, check_service)

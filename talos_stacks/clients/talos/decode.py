@@ -208,6 +208,17 @@ def disk(message: storage_pb2.Disk) -> models.Disk:
     )
 
 
+def etcd_membership(spec: bytes) -> models.EtcdMembership | None:
+    """Decode an EtcdMembershipStatus spec; None if it is invalid. A phase from a newer Talos becomes UNKNOWN."""
+    try:
+        message = resources_pb2.EtcdMembershipStatusSpec.FromString(spec)
+    except DecodeError:
+        return None
+    known = {phase.value for phase in models.MembershipPhase}
+    phase = models.MembershipPhase(message.phase) if message.phase in known else models.MembershipPhase.UNKNOWN
+    return models.EtcdMembership(phase, message.member_id, message.error)
+
+
 def machine_status(spec: bytes) -> models.MachineStatus | None:
     """Decode a MachineStatus spec; None if it is invalid. A stage from a newer Talos becomes UNKNOWN."""
     try:

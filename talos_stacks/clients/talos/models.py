@@ -137,6 +137,27 @@ class EtcdStatus:
     storage_version: str
 
 
+class MembershipPhase(Enum):
+    """How far a node has come in joining or leaving etcd. The values are those of EtcdMembershipStatus."""
+
+    UNKNOWN = -1
+    PREPARING = 0
+    JOINING = 1
+    LEARNER = 2
+    MEMBER = 3
+    LEAVING = 4
+    LEFT = 5
+
+
+@dataclass(frozen=True)
+class EtcdMembership:
+    """A node's own report of its etcd membership. ``member_id`` is hexadecimal, or empty if Talos knows none."""
+
+    phase: MembershipPhase
+    member_id: str
+    error: str
+
+
 @dataclass(frozen=True)
 class EtcdAlarm:
     """An alarm that a member raised: NOSPACE or CORRUPT."""

@@ -16,6 +16,7 @@ from talos_stacks.engine.invocation import is_enabled
 from talos_stacks.engine.plugin.resources.base import Call, Values
 from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.installation import UNVERIFIED, may_reconfigure, reconfigure_hint
+from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, all_of, assume
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
@@ -98,7 +99,10 @@ async def membership(
     name = spec.machine.name
     async with wait_options.client_pool(credentials) as client_pool:
         try:
-            status = await (await client_pool.client(spec.machine)).machine_status()
+            client = await client_pool.client(spec.machine)
+            status = await client.machine_status()
+            # From 1.15, a node finishes its boot before it has joined etcd.
+            is_joining = spec.is_control_plane and (await read_local_etcd(client)).awaits_bootstrap
         except TalosError as error:
             if await in_maintenance(client_pool, spec.machine):
                 if may_reconfigure(name) or await _was_removed(spec, client_pool, wait_options) is True:
@@ -109,7 +113,7 @@ async def membership(
                 if not isinstance(node, Unknown) and node and node.is_foreign:
                     return {"stage": KUBEADM}
             return _unanswered(spec.machine, error, stack)
-        if not spec.is_control_plane or status.stage is not Stage.RUNNING:
+        if not spec.is_control_plane or is_joining or status.stage is not Stage.RUNNING:
             return {}
         is_member = await EtcdMembership(spec, client_pool, wait_options).is_member()
         if is_member is None:

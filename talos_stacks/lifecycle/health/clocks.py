@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 from cryptography import x509
 
 from talos_stacks.clients.talos import Client, TalosError, https
-from talos_stacks.clients.talos.models import Service
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.lifecycle.health.local_etcd import LocalEtcd
 
 TIME_HINT = (
     "fix the node's time: the hardware clock must be roughly right, and the time servers reachable on UDP port 123;"
@@ -15,10 +15,10 @@ TIME_HINT = (
 )
 
 
-async def is_waiting_for_clock(client: Client, etcd: Service | None) -> bool:
-    """Return whether Talos is known to hold the etcd service back, as it does until the clock is synchronized."""
+async def is_waiting_for_clock(client: Client, etcd: LocalEtcd) -> bool:
+    """Return whether Talos is known to hold etcd back, as it does until the clock is synchronized."""
     try:
-        return etcd is not None and etcd.state == "Waiting" and not await client.time_synchronised()
+        return etcd.is_waiting_for_boot and not await client.time_synchronised()
     except TalosError:
         return False
 

@@ -13,6 +13,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.core.concurrency import hedged
 from talos_stacks.lifecycle.health import clocks, etcd_alarms, installation, kubelet, pulling, static_pods
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
+from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 
 _SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
@@ -152,7 +153,7 @@ async def _installed(client_pool: ClientPool, machine: Addressable) -> Unmet | N
 
 
 async def _booted(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-    """Check for the running stage, which a control plane only reaches once etcd is up."""
+    """Check for the running stage, which a control plane reaches only with etcd, up to Talos 1.14."""
     try:
         status = await (await client_pool.client(machine)).machine_status()
     except TalosError as error:
@@ -220,7 +221,10 @@ async def _unhealthy(client: Client, name: str, service: Service | None) -> Unme
 
 async def _etcd_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     client = await client_pool.client(machine)
-    service = (await client.services()).get("etcd")
+    local = await read_local_etcd(client)
+    if local.is_before_launch:
+        return Unmet(str(local), local.hint)
+    service = local.service
     unmet = await _unhealthy(client, "etcd", service)
     if unmet and service and service.state != "Running" and service.has_crashed:
         error = await kubelet.last_error(client, service.id)
@@ -233,6 +237,8 @@ async def _has_service_images(client_pool: ClientPool, machine: Addressable) -> 
     services = await client.services()
     for name in pulling.SERVICES:
         service = services.get(name)
+        if name == "etcd" and service is None and (local := await read_local_etcd(client)).membership:
+            return Unmet(str(local), local.hint) if local.is_waiting_for_boot else await pulling.pull_etcd(client)
         is_stopped_kubelet = name == "kubelet" and service is not None and service.state == "Failed"
         if service is None or is_stopped_kubelet or not await pulling.has_image(client, service):
             return await _booted(client_pool, machine) or await _unhealthy(client, name, service)

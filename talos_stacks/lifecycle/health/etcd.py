@@ -17,9 +17,9 @@ from talos_stacks.core import progress
 from talos_stacks.lifecycle.health import clocks, installation, quorum
 from talos_stacks.lifecycle.health.conditions import Condition, in_maintenance
 from talos_stacks.lifecycle.health.installation import RECONFIGURE, may_reconfigure
+from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_command
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.health.pulling import JOIN_FAILURE
 from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
 from talos_stacks.lifecycle.health.unmet import Unmet
 
@@ -96,18 +96,16 @@ async def _detect_etcd(
             hint = "make the stack's state available, which has them"
             return Unmet("the CAs of the kubeadm cluster are not available", hint, final=True)
         client = await client_pool.client(node)
-        services = await client.services()
-        etcd = services.get("etcd")
-        has_etcd = (etcd is not None and etcd.state == "Running") or await client.has(DATA)
-        if has_etcd or (etcd and (etcd.state == "Preparing" or failed_before_start(etcd))):
+        local = await read_local_etcd(client)
+        has_etcd = bool(local.running) or local.has_joined or await client.has(DATA)
+        if has_etcd or local.awaits_bootstrap or local.failure:
             return None
-        if etcd is None and await installation.unattended_installation(client):
+        if local.service is None and await installation.unattended_installation(client):
             return None
-        state = f"etcd is {etcd.state}: {etcd.message}" if etcd else "the node has no etcd service yet"
-        if not await clocks.is_waiting_for_clock(client, etcd):
-            return Unmet(state, f"see `talosctl -n {node.address} service etcd`")
-        has_mounted_var = "cri" in services and services["cri"].up  # Talos starts cri only with /var/lib.
-        return None if is_new_cluster and has_mounted_var else Unmet(state, clocks.TIME_HINT)
+        if not await clocks.is_waiting_for_clock(client, local):
+            return Unmet(str(local), local.hint)
+        cri = (await client.services()).get("cri")  # Talos starts cri only with /var/lib.
+        return None if is_new_cluster and cri and cri.up else Unmet(str(local), clocks.TIME_HINT)
 
     condition = Condition("the node to report its etcd state, since a second bootstrap could split the cluster", probe)
     try:
@@ -168,14 +166,11 @@ async def _view(client_pool: ClientPool, machine: Addressable) -> NodeView:
     logs = f"see `talosctl -n {machine.address} logs etcd`"
     try:
         client = await client_pool.client(machine)
-        service = (await client.services()).get("etcd")
-        view = replace(view, is_reached=True)
-        if service is None or service.state != "Running":
-            problem = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service"
-            hint = f"see `talosctl -n {machine.address} service etcd`"
-            if await clocks.is_waiting_for_clock(client, service):
-                hint = clocks.TIME_HINT
-            return replace(view, up=False, problem=problem, hint=hint)
+        local = await read_local_etcd(client)
+        view, service = replace(view, is_reached=True), local.running
+        if service is None:
+            hint = clocks.TIME_HINT if await clocks.is_waiting_for_clock(client, local) else local.hint
+            return replace(view, up=False, problem=str(local), hint=hint)
         status = await running_status(client, service)
         if status is None:
             return replace(view, leaderless=True, problem=WAITS_FOR_QUORUM, hint=logs)
@@ -233,14 +228,6 @@ def member_problem(status: EtcdStatus) -> str:
     return "" if status.leader else "etcd has no leader"
 
 
-def failed_before_start(service: Service) -> bool:
-    """Return whether the service gave up before it started etcd: it could not join, or not restore a snapshot.
-
-    Its volume is mounted by then, so a missing data file means that there is no data. Talos does not retry.
-    """
-    return service.state == "Failed" and "pre stage" in service.message
-
-
 async def retry_failed_joins(
     control_planes: Sequence[Addressable], credentials: Credentials, *, wait_options: WaitOptions
 ) -> list[Addressable]:
@@ -253,13 +240,13 @@ async def retry_failed_joins(
     async def may_give_up(node: Addressable) -> bool:
         with contextlib.suppress(TalosError):
             client = await client_pool.client(node)
-            service = (await client.services()).get("etcd")
-            if service and failed_before_start(service) and JOIN_FAILURE in service.message:
+            local = await read_local_etcd(client)
+            if local.has_given_up_joining:
                 wait_options.report(progress.activity(node, "it has stopped trying to join etcd; rebooting it"))
                 with ignore_lost_connection():
                     await client.reboot()
                 return False
-            return not service or service.state != "Running"
+            return not local.running
         return True
 
     async with wait_options.client_pool(credentials) as client_pool:
@@ -436,21 +423,17 @@ async def observe_node(client_pool: ClientPool, machine: Addressable) -> EtcdDat
 
 async def _query(client_pool: ClientPool, machine: Addressable) -> EtcdDataObservation:
     client = await client_pool.client(machine)
-    service = (await client.services()).get("etcd")
-    if service is None:
-        return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, "the node has no etcd service yet")
-    if service.state == "Running":
-        status = await running_status(client, service)
+    local = await read_local_etcd(client)
+    if local.running:
+        status = await running_status(client, local.running)
         if status is None:
             return EtcdDataObservation(machine, EtcdDataState.HAS_DATA, f"has etcd data; {WAITS_FOR_QUORUM}")
         state = EtcdDataState.HAS_LEADER if status.leader else EtcdDataState.HAS_DATA
         return EtcdDataObservation(machine, state, status=status)
-    if await client.has(DATA):
-        return EtcdDataObservation(
-            machine, EtcdDataState.HAS_DATA, f"has etcd data, and etcd is {service.state}: {service.message}"
-        )
-    if service.state == "Preparing":
+    if local.has_joined or ((local.service or local.membership) and await client.has(DATA)):
+        return EtcdDataObservation(machine, EtcdDataState.HAS_DATA, f"has etcd data, and {local}")
+    if local.awaits_bootstrap:
         return EtcdDataObservation(machine, EtcdDataState.EMPTY)
-    if failed_before_start(service):
+    if local.failure:
         return EtcdDataObservation(machine, EtcdDataState.FAILED)
-    return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, f"etcd is {service.state}: {service.message}")
+    return EtcdDataObservation(machine, EtcdDataState.UNKNOWN, str(local))

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.talos import Client, Code, TalosError
+from talos_stacks.clients.talos import Client, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.clients.talos.machine_config import STATIC_PODS
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
@@ -16,7 +16,7 @@ from talos_stacks.core import progress
 from talos_stacks.lifecycle.health import clocks
 from talos_stacks.lifecycle.health.conditions import Condition, first_unmet
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.health.pulling import INSTALLER, FailedPull, logged_error
+from talos_stacks.lifecycle.health.pulling import INSTALLER, FailedPull, is_pull_error, logged_error
 from talos_stacks.lifecycle.health.unmet import Unmet
 
 PERSISTENT = 10.0
@@ -85,8 +85,7 @@ class _PullRetry:
                     return logged
             await pull
         except TalosError as error:
-            is_pull_error = "failed to pull image" in error.message or error.code is Code.NOT_FOUND
-            if not is_pull_error:
+            if not is_pull_error(error):
                 raise
             return error.message
         finally:
@@ -113,8 +112,8 @@ def _with_deadline(failure: FailedPull) -> FailedPull:
 
 async def _is_etcd_stalled(client: Client) -> bool:
     """Return whether etcd has not started, and Talos will not start it soon. Such a node has no vote to lose."""
-    etcd = (await client.services())["etcd"]
-    if etcd.state != "Preparing":
-        return etcd.state == "Failed"
+    etcd = (await client.services()).get("etcd")
+    if etcd is None or etcd.state != "Preparing":
+        return etcd is not None and etcd.state == "Failed"
     now = await clocks.node_time(client)
     return now is not None and now.timestamp() - etcd.started > _FIRST_RETRIES

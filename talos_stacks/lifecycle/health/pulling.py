@@ -14,6 +14,7 @@ from talos_stacks.clients.talos.gen.resources_pb2 import EtcdSpecSpec
 from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.models import Service, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
+from talos_stacks.lifecycle.health.local_etcd import JOIN_FAILURE
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.machinery.releases.versions import ImageRef
 
@@ -22,6 +23,7 @@ LATER_CHANGES_HINT = (
     " upgrade first (docs/how-to/upgrade.md#changes-that-an-upgrade-needs)"
 )
 INSTALLER = "installer"
+_NO_CONNECTION = "timeout|timed out|connection refused|no route to host|network is unreachable"
 _REPAIRS = {
     "proxyconnect|Proxy Authentication Required": "correct network.proxy",
     "unknown authority": (
@@ -36,12 +38,17 @@ _REPAIRS = {
     ),
     "[Uu]nauthorized|authorization failed|403 Forbidden": "add or correct the registry's RegistryAuthConfig in a patch",
     "not found": "correct {key}, or add the image to your mirror in network.registryMirrors",
-    "timeout|timed out|connection refused|no route to host|network is unreachable": (
+    _NO_CONNECTION: (
         "give the node a way to {registry} with network.proxy or network.registryMirrors, or check network.gateway"
         " and the firewall"
     ),
 }
 """The hint for each cause that needs a repair, by a pattern of Go's or containerd's error. The first match counts."""
+_MIRROR = re.compile(r'://(?:[^/\s"]*@)?(?P<host>[^/\s"]+)/[^\s"]*[?&]ns=')
+"""containerd names the image's registry in the parameter ``ns`` only when it asks another host."""
+_MIRROR_REPAIR = (
+    "repair the mirror {host} or the node's route to it, or correct its URL in network.registryMirrors or your patch"
+)
 _WRAPPERS = re.compile(
     r".*failed to (?:pull (?:and unpack )?image|resolve reference) \"[^\"]*\": (?:failed to do request: )?", re.DOTALL
 )
@@ -87,8 +94,11 @@ def _repair(image: str, error: str) -> str:
         key = "versions.talos or the extensions"
     elif "etcd" in reference.name:
         key = "cluster.etcd.image in your patches"
-    hints = (hint for pattern, hint in _REPAIRS.items() if re.search(pattern, cause))
-    return next(hints, "").format(key=key, registry=reference.registry)
+    repairs = dict(_REPAIRS)
+    if mirror := _MIRROR.search(error):
+        repairs[_NO_CONNECTION] = _MIRROR_REPAIR
+    hints = (hint for pattern, hint in repairs.items() if re.search(pattern, cause))
+    return next(hints, "").format(key=key, registry=reference.registry, host=mirror["host"] if mirror else "")
 
 
 def logged_error(dmesg: str, image: str, *, has_start: bool = True) -> str:
@@ -165,8 +175,6 @@ def registry_hint(address: object, image: str) -> str:
 
 
 SERVICES = ("kubelet", "etcd")
-JOIN_FAILURE = "failed to build initial etcd cluster"
-"""The error of an etcd service that has tried to join for 30 minutes (Talos: services/etcd.go, EtcdJoinTimeout)."""
 _RETRIES_ENDED = "error(s) occurred"
 
 
@@ -178,6 +186,27 @@ def has_started(service: Service) -> bool:
 async def has_image(client: Client, service: Service) -> bool:
     """Return whether the node has the image of a service. Raises TalosError."""
     return has_started(service) or await _is_stored(client, await _image_of(client, service))
+
+
+async def pull_etcd(client: Client, image: str = "") -> FailedPull | None:
+    """Pull an etcd image, by default the configured one, unless the node has it. Raises TalosError.
+
+    From 1.15, Talos pulls it only after it has accepted a bootstrap, or has stopped the running member.
+    """
+    image = image or await _etcd_image(client)
+    try:
+        if not await _is_stored(client, image):
+            await client.pull(image)
+    except TalosError as error:
+        if not is_pull_error(error):
+            raise
+        return FailedPull.of(client.address, "etcd", image, error.message)
+    return None
+
+
+def is_pull_error(error: TalosError) -> bool:
+    """Return whether the node has made an attempt to pull, and has failed."""
+    return "failed to pull image" in error.message or error.code is Code.NOT_FOUND
 
 
 async def failed_pulls(client: Client, services: Mapping[str, Service]) -> list[FailedPull]:
@@ -196,7 +225,7 @@ async def _failed_pull(client: Client, service: Service) -> FailedPull | None:
     if service.state != "Preparing" and not has_given_up:
         return None
     image = await _image_of(client, service)
-    if not has_given_up and await _is_stored(client, image):  # etcd is also Preparing while it waits to join
+    if not has_given_up and await _is_stored(client, image):  # up to 1.14, etcd is also Preparing until it joins
         return None
     _, start, log = (await client.dmesg()).rpartition(f"service[{service.id}](Preparing): Running pre state")
     error = logged_error(log, image, has_start=bool(start)) or (message if has_given_up else "")
@@ -206,6 +235,10 @@ async def _failed_pull(client: Client, service: Service) -> FailedPull | None:
 async def _image_of(client: Client, service: Service) -> str:
     if service.id == KUBELET.name:
         return (await client.component(KUBELET)).image
+    return await _etcd_image(client)
+
+
+async def _etcd_image(client: Client) -> str:
     spec = (await client.resources("etcd", "EtcdSpecs.etcd.talos.dev")).get("etcd")
     return EtcdSpecSpec.FromString(spec.spec if spec else b"").image
 

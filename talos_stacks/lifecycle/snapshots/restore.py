@@ -21,10 +21,10 @@ from talos_stacks.lifecycle.health.conditions import API_RESPONDS, ETCD, INSTALL
 from talos_stacks.lifecycle.health.etcd import (
     EtcdDataObservation,
     EtcdDataState,
-    failed_before_start,
     retrying_failed_joins,
 )
 from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
+from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
 from talos_stacks.lifecycle.health.polling import (
     Report,
@@ -81,10 +81,32 @@ async def bootstrap_from_snapshot(
                 return False
             return True
 
+        await _clear_failed_recovery(client_pool, machine, wait_options)
         is_accepted = await poll_until(machine, attempt, wait_options)
     await wait([(machine, [_RESTORED, ETCD, etcd_voter(())])], credentials, wait_options=wait_options)
     if is_accepted:  # The proof needs the API server, which should not have to start without writes.
         await clear_restored_alarms(machine, credentials, wait_options)
+
+
+async def _clear_failed_recovery(client_pool: ClientPool, machine: Addressable, wait_options: WaitOptions) -> None:
+    """From 1.15, Talos keeps the error of an earlier attempt during the next one, which would so seem to fail."""
+
+    async def probe() -> bool | Unknown:
+        try:
+            local = await read_local_etcd(await client_pool.client(machine))
+        except TalosError as error:
+            return Unknown.from_error(error)
+        return bool(local.membership and local.failure)
+
+    if await poll_until(machine, probe, wait_options):
+        await _reboot_failed(client_pool, machine, wait_options.report)
+        await wait([(machine, [AWAITS_BOOTSTRAP])], client_pool.credentials, wait_options=wait_options)
+
+
+async def _reboot_failed(client_pool: ClientPool, machine: Addressable, report: Report) -> None:
+    report(progress.activity(machine, "rebooting to restart its failed etcd service"))
+    with ignore_lost_connection():
+        await (await client_pool.client(machine)).reboot()
 
 
 async def clear_restored_alarms(machine: Addressable, credentials: Credentials, wait_options: WaitOptions) -> None:
@@ -204,9 +226,7 @@ async def wipe_etcd(
         )
         for node in observations:
             if node.state is EtcdDataState.FAILED:  # a failed service does not join by itself
-                wait_options.report(progress.activity(node.machine, "rebooting to restart its failed etcd service"))
-                with ignore_lost_connection():
-                    await (await client_pool.client(node.machine)).reboot()
+                await _reboot_failed(client_pool, node.machine, wait_options.report)
     joining = [node.machine for node in observations if node.state is EtcdDataState.EMPTY]
     async with retrying_failed_joins(joining, credentials, wait_options=wait_options):
         checks = [(node.machine, [AWAITS_BOOTSTRAP]) for node in observations]
@@ -257,11 +277,8 @@ async def wait_for_control_planes(
 
 
 async def _awaits_bootstrap(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-    service = (await (await client_pool.client(machine)).services()).get("etcd")
-    if service and service.state == "Preparing":
-        return None
-    state = f"etcd is {service.state}: {service.message}" if service else "the node has no etcd service yet"
-    return Unmet(state, _service_hint(machine))
+    local = await read_local_etcd(await client_pool.client(machine))
+    return None if local.awaits_bootstrap else Unmet(str(local), f"{local.hint} and the node's console")
 
 
 AWAITS_BOOTSTRAP = Condition("etcd to be ready for bootstrap", _awaits_bootstrap)
@@ -276,15 +293,14 @@ _DATA_STATE_KNOWN = Condition("its etcd service to start", _data_state_known)
 
 
 def _service_hint(machine: Addressable) -> str:
-    return f"see `talosctl -n {machine.address} service etcd` and the node's console"
+    return f"see `talosctl -n {machine.address} dmesg` and the node's console"
 
 
 async def _restored(client_pool: ClientPool, machine: Addressable) -> None:
     """Raise SnapshotError if the restore has failed. Bootstrap returns OK before Talos reads the snapshot."""
-    service = (await (await client_pool.client(machine)).services()).get("etcd")
-    if service and failed_before_start(service):
+    if failure := (await read_local_etcd(await client_pool.client(machine))).failure:
         raise SnapshotError(
-            f"{label(machine)}: etcd did not start from the snapshot: {redact(service.message)}; check the free space"
+            f"{label(machine)}: etcd did not start from the snapshot: {redact(failure)}; check the free space"
             " in /var, or use another snapshot, and run the same command again"
         )
 
