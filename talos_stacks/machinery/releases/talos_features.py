@@ -85,6 +85,8 @@ reads_newer_toml = Since(14)
 """The TOML parser for containerd's config may accept TOML 1.1."""
 registers_worker_taints = Since(14)
 """A worker registers with the taints in its config."""
+rejects_used_install_disk = Since(14, 8)
+"""The installer does not overwrite a disk that is in use. Source: cmd/installer/pkg/install/install.go."""
 reports_etcd_membership = Since(15)
 """A node reports whether it is a member of etcd."""
 restarts_containerd_for_credentials = Since(14)
