@@ -9,7 +9,9 @@ the issuer and one of the audiences, and a kubelet renews a pod's token only as 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.findings import NOTHING, Finding, Location, merge_by_node, plural
+from talos_stacks.findings import NOTHING, Finding, Location, join_names, merge_by_node, plural
+from talos_stacks.lifecycle.health.quorum import ACCEPT_HINT
+from talos_stacks.lifecycle.rotation.spec import ETCD_DOCUMENT
 from talos_stacks.machineconfig.checks.waivers import ENCRYPTION_PROVIDER, TOKEN_ISSUER
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.placeholder import has_placeholder
@@ -22,19 +24,22 @@ from talos_stacks.machineconfig.token_settings import (
 )
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, listed_resources, provider_names
 from talos_stacks.machinery.fields import SECRETBOX_KEY
-from talos_stacks.machinery.releases.talos_features import encrypts_in_steps
+from talos_stacks.machinery.releases.talos_features import encrypts_in_steps, uses_etcd_documents
 from talos_stacks.machinery.releases.versions import parse_tag
-from talos_stacks.state.resource import KINDS
+from talos_stacks.state.resource import ETCD, KINDS
 from talos_stacks.state.update_records import ChangeRecord
 from talos_stacks.topology import Node, Topology
 
 from ..runtime.messages import node_list
 from .change import StackChange
 
+_ETCD_MANUAL = "docs/how-to/secrets.md#rotate-the-etcd-ca"
 _CA_STEPS = "all nodes trust the new CA, then switch to it, then drop the old one"
 _STEPS = {
     "talos": _CA_STEPS,
     "kubernetes": _CA_STEPS,
+    ETCD: "the control plane nodes trust the new CA, then switch to it, then drop the old one. etcd and kube-apiserver"
+    " restart twice on each, one node at a time",
     "token": "the new token is created in Kubernetes, all nodes get it and restart their kubelets, the control"
     " planes also restart their API servers one at a time, then the old one is deleted",
 }
@@ -42,6 +47,8 @@ _FOLLOW_UP = {
     "talos": "Old talosconfigs stop working: issue new ones with `talos-stacks access --role ROLE --out FILE`",
     "kubernetes": "Old kubeconfigs stop working: run `talos-stacks kubeconfig --force`. The pods that have the old"
     " CA are restarted, one of each workload at a time (docs/how-to/secrets.md#phases-of-a-ca-rotation)",
+    ETCD: "Client certificates from the old CA stop working, such as one that scrapes etcd's metrics. Only the state"
+    f" keeps the key of older snapshots ({_ETCD_MANUAL})",
     "token": "No node can join with the old token: machine configs that were generated elsewhere need the new one",
 }
 """What the user must do after each kind of rotation."""
@@ -74,13 +81,33 @@ def check_rotation_counters(change: StackChange) -> Iterator[Finding]:
         elif desired > current + 1 and state.is_bootstrapped:
             message = f"asks for more than one rotation: the {secret} was rotated {plural(current, 'time')}"
             yield Finding.at(path, desired, message, f"set it to {current + 1}")
+        elif desired > current and kind == ETCD:
+            for message, steps in _etcd_obstacles(change):
+                yield Finding.at(path, desired, message, f"keep it at {current} for now, and {steps}")
+
+
+def _etcd_obstacles(change: StackChange) -> Iterator[tuple[str, str]]:
+    """Yield each problem with its steps. The rotation precedes all other changes, so only the deployed nodes count."""
+    state, needed = change.state, uses_etcd_documents.contract
+    control_planes = [node for node in state.nodes.values() if node.is_controlplane]
+    if lacking := [node.name for node in control_planes if not node.configuration.of_kind(ETCD_DOCUMENT)]:
+        message = f"needs etcd to trust two CAs, which takes an {ETCD_DOCUMENT} on {join_names(lacking)}"
+        steps = f"raise the contract to {needed} with `talos-stacks raise-contract` and `up` ({_ETCD_MANUAL})"
+        running = filter(None, (parse_tag(release.version) for release in state.releases.values()))
+        if not all(map(uses_etcd_documents, running)):
+            steps = f"upgrade all nodes to Talos {needed}, then {steps}"
+        yield message, steps
+    if len(control_planes) == 2 and not change.topology.rollout.accept_quorum_loss:
+        message = "restarts etcd on one of two control plane nodes at a time, so etcd would lose quorum"
+        yield message, f"add a third control plane node first; {ACCEPT_HINT}"
 
 
 def describe_rotations(change: StackChange) -> Iterator[str]:
     """Describe each pending rotation, including one that an interrupted update started."""
     for kind in change.pending.rotations:
+        nodes = [node for node in change.state.nodes.values() if node.is_controlplane or kind != ETCD]
         yield (
-            f"the {KINDS[kind]} is rotated on {plural(len(change.state.nodes), 'node')} before any other change:"
+            f"the {KINDS[kind]} is rotated on {plural(len(nodes), 'node')} before any other change:"
             f" {_STEPS[kind]}. No node reboots, and the configs in the state are updated. {_FOLLOW_UP[kind]}"
         )
 

@@ -19,8 +19,9 @@ from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.machinery import Bundle
 from talos_stacks.machinery.secrets import from_properties
-from talos_stacks.state import StateIndex
+from talos_stacks.state import StateIndex, reveal
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.machine_secrets import RotationState
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
@@ -38,14 +39,21 @@ _NEVER_REPAIRS = frozenset((MIGRATION, KUBERNETES_UPGRADE))
 
 
 def snapshot_keys(plan: RenderedStack, state: StateIndex, corrected: Bundle | None = None) -> OwnKeys:
-    """Use the secrets that the state will have after this update. ``corrected`` replaces the stored ones."""
+    """Use the secrets that the state will have after this update. ``corrected`` replaces the stored ones.
+
+    An update that rotates the etcd CA still uses the old one, which the state keeps.
+    """
+    stored_identity = plan.config.get(SNAPSHOT_IDENTITY_KEY) or ""
+    rotated = state.only(tokens.ROTATED_SECRETS)
+    if cas := RotationState(reveal(rotated.outputs) if rotated else {}, {}).etcd_cas:
+        return OwnKeys(cas[-1], stored_identity, tuple(cas[:-1]))
     etcd_ca = plan.secrets_source.etcd_ca if plan.secrets_source else None
     secrets = state.only(tokens.SECRETS)
     if corrected:
         etcd_ca = corrected.etcd
     elif stored := secrets.output("machineSecrets") if secrets else None:
         etcd_ca = from_properties(stored).etcd
-    return OwnKeys(etcd_ca, plan.config.get(SNAPSHOT_IDENTITY_KEY) or "")
+    return OwnKeys(etcd_ca, stored_identity)
 
 
 async def protect_steps(steps: Sequence[str], topology: Topology, state: DeployedState, own: OwnKeys) -> None:

@@ -1,6 +1,6 @@
 """Rotate a cluster's CAs and bootstrap token."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import asdict, replace
 from functools import partial
 from typing import Any
@@ -18,7 +18,7 @@ from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED
 from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.resource import CA_KINDS, KINDS
+from talos_stacks.state.resource import CA_KINDS, CLIENT_CA_KINDS, ETCD, KINDS
 from talos_stacks.topology import Topology
 
 from ..machine_secrets import MachineSecrets
@@ -63,9 +63,12 @@ class SecretsRotation(pulumi.ComponentResource):
         provider = pulumi.ProviderResource(PACKAGE, "rotation", route_config(), pulumi.ResourceOptions(parent=self))
         child = pulumi.ResourceOptions(parent=self, provider=provider)
         counts = {kind: getattr(topology.secrets.rotations, kind) for kind in KINDS}
-        inputs = {**counts, ALREADY_ROTATED: True} if is_rebuilding else counts
+        inputs: dict[str, int | str] = {**counts, "contract": str(topology.versions.contract)}
+        if is_rebuilding:
+            inputs[ALREADY_ROTATED] = True
         rotated = RotatedSecrets("rotated-secrets", inputs, secrets, child)
-        history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in CA_KINDS}
+        cas = CA_KINDS if counts[ETCD] else CLIENT_CA_KINDS  # The resource in an older state has no etcd CA.
+        history = {"tokens": rotated.tokens} | {f"{ca}Pairs": getattr(rotated, f"{ca}Pairs") for ca in cas}
         nodes = _node_inputs(topology, state, gone) | ({ROSTER: roster.text} if roster else {})
         rotation = pulumi.CustomResource(tokens.ROTATION, "rotation", {**counts, **history, **nodes}, child)
 
@@ -101,23 +104,25 @@ class RotatedSecrets(pulumi.CustomResource):
 
     talosPairs: pulumi.Output[list[Pair]]  # noqa: N815 - these are the provider's property names
     kubernetesPairs: pulumi.Output[list[Pair]]  # noqa: N815
+    etcdPairs: pulumi.Output[list[Pair]]  # noqa: N815
     talosClient: pulumi.Output[Pair]  # noqa: N815
     kubernetesClient: pulumi.Output[Pair]  # noqa: N815
     tokens: pulumi.Output[list[str] | None]
     """None if the resource predates token rotation."""
 
     def __init__(
-        self, name: str, counts: dict[str, int], secrets: MachineSecrets, opts: pulumi.ResourceOptions
+        self, name: str, inputs: Mapping[str, int | str], secrets: MachineSecrets, opts: pulumi.ResourceOptions
     ) -> None:
-        """``counts`` are the counters of ``secrets.rotations``. Each history starts with the value in ``secrets``."""
-        outputs = ["tokens", *(f"{ca}{part}" for ca in CA_KINDS for part in ("Pairs", "Client"))]
+        """``inputs`` has the counters and the contract. Each history starts with the value in ``secrets``."""
+        outputs = ["tokens", *(f"{ca}Pairs" for ca in CA_KINDS), *(f"{ca}Client" for ca in CLIENT_CA_KINDS)]
         originals = {
             "talosFirst": secrets.bundle.apply(lambda bundle: asdict(bundle.os)),
             "kubernetesFirst": secrets.bundle.apply(lambda bundle: asdict(bundle.k8s)),
+            "etcdFirst": secrets.bundle.apply(lambda bundle: asdict(bundle.etcd)),
             "tokenFirst": secrets.bundle.apply(lambda bundle: bundle.bootstrap_token),
         }
         options = pulumi.ResourceOptions(protect=True, additional_secret_outputs=outputs)
-        properties = {**counts, **originals, **dict.fromkeys(outputs)}
+        properties = {**inputs, **originals, **dict.fromkeys(outputs)}
         super().__init__(tokens.ROTATED_SECRETS, name, properties, pulumi.ResourceOptions.merge(opts, options))
 
 
@@ -125,6 +130,7 @@ def _node_inputs(topology: Topology, state: DeployedState, gone: Collection[str]
     """List only the nodes in the state, zone by zone. A new node gets the newest secrets with its first config."""
     remaining = {node.name for node in topology.nodes if node.name not in gone}
     inputs: dict[str, Any] = {"controlPlanes": [], "workers": [], "timeout": topology.rollout.timeout}
+    inputs["acceptQuorumLoss"] = topology.rollout.accept_quorum_loss
     ranks = {name: rank for rank, name in enumerate(by_zone(topology, (*topology.nodes, *topology.retiring)))}
     for name, node in sorted(state.nodes.items(), key=lambda item: (ranks.get(item[0], len(ranks)), item[0])):
         entry = {"node": name, "address": node.address, "leaves": name not in remaining}
@@ -138,6 +144,7 @@ def _newest_bundle(original: Bundle, rotated: dict[str, Any]) -> Bundle:
         bootstrap_token=(rotated["tokens"] or [original.bootstrap_token])[-1],
         k8s=KeyPair(**rotated["kubernetesPairs"][-1]),
         os=KeyPair(**rotated["talosPairs"][-1]),
+        etcd=KeyPair(**rotated["etcdPairs"][-1]) if "etcdPairs" in rotated else original.etcd,
     )
 
 

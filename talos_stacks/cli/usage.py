@@ -41,7 +41,7 @@ COMMAND_GROUPS = {
         "replace": "replace a node's machine",
         "wipe": "wipe data disks on a running node",
         "raise-contract": "move a stack to the next contract",
-        "rotate-ca": "rotate the Talos or Kubernetes CA",
+        "rotate-ca": "rotate the Talos, Kubernetes or etcd CA",
         "rotate-token": "rotate the bootstrap token",
         "destroy": "destroy a cluster or a foundation",
     },

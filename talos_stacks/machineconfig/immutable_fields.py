@@ -54,7 +54,7 @@ _SECRETS: dict[tuple[str, ...], str] = {
     ("cluster", "id"): _IDENTITY,
     ("cluster", "secret"): _IDENTITY,
     ("cluster", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca kubernetes`",
-    ("cluster", "etcd", "ca"): "an etcd member with a different CA cannot join the others; this needs a new cluster",
+    ("cluster", "etcd", "ca"): f"{_OLD_CA} `talos-stacks rotate-ca etcd`",
     ("cluster", "aggregatorCA"): "API servers with the old CA reject the new one until all of them have changed",
     ("cluster", "serviceAccount"): "tokens signed with the old key are rejected, including those of running pods",
     **{("cluster", key): "etcd data encrypted with the old key can no longer be read" for key in ENCRYPTION_KEYS},
@@ -162,6 +162,7 @@ def is_rotated(setting: Path, topology: Topology) -> bool:
     counts = {
         ("machine", "ca"): rotations.talos,
         ("cluster", "ca"): rotations.kubernetes,
+        ("cluster", "etcd", "ca"): rotations.etcd,
         ("cluster", "token"): rotations.token,
     }
     return any(count and is_within(setting, secret) for secret, count in counts.items())

@@ -369,6 +369,10 @@ class DeployedState:
         return self._secrets.candidate_credentials
 
     @property
+    def former_etcd_cas(self) -> tuple[KeyPair, ...]:
+        return self._secrets.former_etcd_cas
+
+    @property
     def client_certificate(self) -> bytes:
         return self._secrets.client_certificate
 
@@ -379,7 +383,7 @@ class DeployedState:
 
     @property
     def rotating(self) -> tuple[str, ...]:
-        """The rotations that have not reached all nodes: `talos`, `kubernetes` or `token`."""
+        """The rotations that have not reached all nodes: `talos`, `kubernetes`, `etcd` or `token`."""
         return unfinished_rotations(self.started_rotations, self.completed_rotations)
 
     @cached_property

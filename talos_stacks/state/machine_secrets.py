@@ -13,7 +13,7 @@ from talos_stacks.machinery import Bundle, KeyPair
 from talos_stacks.machinery.clients import certificate_expiry, issue_identity
 from talos_stacks.machinery.secrets import from_properties, normalize_keys
 from talos_stacks.state import StateIndex
-from talos_stacks.state.resource import CA_KINDS, KINDS
+from talos_stacks.state.resource import CLIENT_CA_KINDS, ETCD, KINDS
 
 _LIFETIME = timedelta(hours=1)
 
@@ -29,9 +29,15 @@ class RotationState:
         """Return the machine secrets with the newest CAs and bootstrap token."""
         if not self.generated:
             return original
-        talos, kubernetes = (self._pairs(kind)[-1] for kind in CA_KINDS)
+        talos, kubernetes = (self._pairs(kind)[-1] for kind in CLIENT_CA_KINDS)
         token = (self.generated.get("tokens") or [original.bootstrap_token])[-1]
-        return replace(original, os=talos, k8s=kubernetes, bootstrap_token=token)
+        etcd = self.etcd_cas[-1] if self.etcd_cas else original.etcd
+        return replace(original, os=talos, k8s=kubernetes, etcd=etcd, bootstrap_token=token)
+
+    @property
+    def etcd_cas(self) -> list[KeyPair]:
+        """Each etcd CA once, the newest last. Empty if ``generated`` is, or predates the rotation of that CA."""
+        return list(dict.fromkeys(self._pairs(ETCD)))
 
     @property
     def client(self) -> Credentials | None:
@@ -49,7 +55,7 @@ class RotationState:
         return tuple(_credentials(pairs, issue_identity(ca, "os:admin", _LIFETIME).pair) for ca in cas)
 
     def _pairs(self, kind: str) -> list[KeyPair]:
-        return [KeyPair(**pair) for pair in self.generated[f"{kind}Pairs"]]
+        return [KeyPair(**pair) for pair in self.generated.get(f"{kind}Pairs") or ()]
 
 
 def unfinished_rotations(started: Mapping[str, int], completed: Mapping[str, int]) -> tuple[str, ...]:
@@ -74,6 +80,8 @@ class DeployedSecrets:
     """The Talos client certificate in the state. ``credentials`` has a new one if this one is about to expire."""
     candidate_credentials: tuple[Credentials, ...] = field(default=(), repr=False)
     """During a Talos CA rotation, the credentials that nodes may accept, the older first."""
+    former_etcd_cas: tuple[KeyPair, ...] = field(default=(), repr=False)
+    """The etcd CAs that rotations have replaced. Older snapshots are encrypted to keys that derive from them."""
 
     @classmethod
     def of(cls, state: StateIndex) -> "DeployedSecrets":
@@ -83,7 +91,7 @@ class DeployedSecrets:
         bundle = rotated.bundle(from_properties(outputs["machineSecrets"]))
         stored = rotated.client or _decode_credentials(normalize_keys(outputs["clientConfiguration"]))
         credentials = replace(_valid_credentials(stored, bundle), kubeadm=_kubeadm_access(bundle))
-        return cls(bundle, credentials, stored.crt, rotated.candidate_credentials)
+        return cls(bundle, credentials, stored.crt, rotated.candidate_credentials, tuple(rotated.etcd_cas[:-1]))
 
     @classmethod
     def of_bundle(cls, bundle: Bundle) -> "DeployedSecrets":

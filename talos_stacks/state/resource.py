@@ -22,10 +22,13 @@ BACK = "back"
 MACHINE = "machine"
 """The input with the ID of a machine that the user's program has created."""
 
-CA_KINDS = ("talos", "kubernetes")
+CLIENT_CA_KINDS = ("talos", "kubernetes")
+"""The CAs from which the state has a client certificate."""
+ETCD = "etcd"
+CA_KINDS = (*CLIENT_CA_KINDS, ETCD)
 """The CAs that can be rotated, by their names in the stack file."""
 TOKEN = "token"  # noqa: S105 - the bootstrap token's name in the stack file
-KINDS = {**{name: f"{name.title()} CA" for name in CA_KINDS}, TOKEN: "bootstrap token"}
+KINDS = {"talos": "Talos CA", "kubernetes": "Kubernetes CA", ETCD: "etcd CA", TOKEN: "bootstrap token"}
 """Everything that can be rotated, with its name in messages."""
 
 

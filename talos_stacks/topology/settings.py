@@ -81,12 +81,14 @@ class Rotations(Model):
     """How often the Talos API CA was rotated. It signs the node and talosconfig certificates."""
     kubernetes: Annotated[Integer, Field(ge=0)] = 0
     """How often the Kubernetes CA was rotated. It signs the API server, kubelet and kubeconfig certificates."""
+    etcd: Annotated[Integer, Field(ge=0)] = 0
+    """How often the etcd CA was rotated. It signs the certificates of etcd's members and clients."""
     token: Annotated[Integer, Field(ge=0)] = 0
     """How often the bootstrap token was rotated. New nodes use it to join the cluster."""
 
     def __bool__(self) -> bool:
         """Whether anything was ever rotated."""
-        return bool(self.talos or self.kubernetes or self.token)
+        return bool(self.talos or self.kubernetes or self.etcd or self.token)
 
 
 MACHINE_SECRETS_KEY = "machineSecrets"

@@ -46,9 +46,11 @@ def state_of(bundle: Bundle, *, generated: int, done: int) -> tuple[dict[str, An
     first = {
         "talosFirst": as_dict(bundle.os),
         "kubernetesFirst": as_dict(bundle.k8s),
+        "etcdFirst": as_dict(bundle.etcd),
         "tokenFirst": bundle.bootstrap_token,
+        "contract": "v1.14",
     }
-    counts = {"talos": generated, "kubernetes": 0, "token": 1}
+    counts = {"talos": generated, "kubernetes": 0, "etcd": 0, "token": 1}
     rotated = steps.generate_secrets({}, {**counts, **first})
     export = exported(bundle, client_certificate(bundle.os))
     export["deployment"]["resources"] += [

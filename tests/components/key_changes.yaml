@@ -298,6 +298,7 @@ instead:
   secrets.generate: {secrets: {generate: true}}
   secrets.rotations.talos: {secrets: {importFrom: secrets.yaml, rotations: {talos: 1}}}
   secrets.rotations.kubernetes: {secrets: {importFrom: secrets.yaml, rotations: {kubernetes: 1}}}
+  secrets.rotations.etcd: {secrets: {importFrom: secrets.yaml, rotations: {etcd: 1}}}
   secrets.rotations.token: {secrets: {importFrom: secrets.yaml, rotations: {token: 1}}}
 
 # The sibling key that must be removed when a key changes.

@@ -1,4 +1,4 @@
-"""`talos-stacks rotate-ca`: rotate the Talos or Kubernetes CA of a running cluster."""
+"""`talos-stacks rotate-ca`: rotate the Talos, Kubernetes or etcd CA of a running cluster."""
 
 from contextlib import ExitStack
 from pathlib import Path
@@ -23,8 +23,8 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import lacks_cluster
 from talos_stacks.state.resource import CA_KINDS
 
-_ABOUT = """Revoke all talosconfigs or all kubeconfigs that a cluster's CA has signed, by rotating that CA. Nothing
-reboots. The command shows the plan and asks for confirmation.
+_ABOUT = """Revoke all talosconfigs, kubeconfigs or etcd certificates that a cluster's CA has signed, by rotating
+that CA. Nothing reboots. The command shows the plan and asks for confirmation.
 
 It increments `secrets.rotations` in the stack file and runs `up`. You can also edit the counter yourself.
 
@@ -33,11 +33,15 @@ new one, and drop the old one. Each phase is verified on all nodes before the ne
 but a new Kubernetes CA restarts the pods that mount it, one of each workload at a time.
 Talosconfigs or kubeconfigs signed by the old CA stop working.
 
+The etcd CA needs Talos 1.15 and its contract. etcd and kube-apiserver restart twice on each control plane
+node, one node at a time.
+
 After a failure or an interruption, resume with `talos-stacks up`. The counter is only
 incremented once the previous rotation is complete."""
 _EPILOG = """examples:
   talos-stacks rotate-ca talos --stack homelab
-  talos-stacks rotate-ca kubernetes --stack homelab --yes"""
+  talos-stacks rotate-ca kubernetes --stack homelab --yes
+  talos-stacks rotate-ca etcd --stack homelab"""
 
 
 @command("rotate-ca", help=_ABOUT, epilog=_EPILOG)

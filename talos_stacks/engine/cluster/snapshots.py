@@ -11,8 +11,8 @@ from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 def own_keys(context: ClusterContext) -> OwnKeys:
     """Read the keys from the state. Without one, only the role os:admin can read the etcd CA from a node."""
-    if context.state:
-        return OwnKeys(context.state.bundle.etcd, context.state.config.get(SNAPSHOT_IDENTITY_KEY, ""))
+    if state := context.state:
+        return OwnKeys(state.bundle.etcd, state.config.get(SNAPSHOT_IDENTITY_KEY, ""), state.former_etcd_cas)
     for answer in fetch_configs(context.topology.controlplanes, context.credentials):
         if answer.text:
             ca = parse_configuration(answer.text).key_pair("cluster", "etcd", "ca")

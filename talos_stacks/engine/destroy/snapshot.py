@@ -8,7 +8,7 @@ import asyncio
 import os
 import tempfile
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from talos_stacks.core import progress, tokens
@@ -110,8 +110,12 @@ class DestroySnapshot:
         """Store the snapshot if etcd answers. The secrets are kept in any case, because older snapshots need them."""
         cluster, storage = self.target.cluster, self.target.storage
         has_snapshot = await self._precaution(wait_options).take(snapshot_name(f"{cluster}-before-destroy"))
+        bundle = self.secrets.bundle
         try:
-            where = await asyncio.to_thread(keep_secrets, self.stack, cluster, self.secrets.bundle, storage)
+            where = await asyncio.to_thread(keep_secrets, self.stack, cluster, bundle, storage)
+            for ca in self.secrets.former_etcd_cas:
+                older = await asyncio.to_thread(keep_secrets, self.stack, cluster, replace(bundle, etcd=ca), storage)
+                where += f", and for snapshots from before a rotation of the etcd CA in {older}"
         except SnapshotError as error:
             if has_snapshot:
                 raise

@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
 from talos_stacks.lifecycle.node.open_records import Work, combine_per_node
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, CommunitySupport, community_support
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
-from talos_stacks.state.resource import KINDS
+from talos_stacks.state.resource import CA_KINDS, KINDS
 from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Node, Topology
 
@@ -427,7 +427,9 @@ def _expiry_findings(expiries: Mapping[str, datetime]) -> Iterator[str]:
     for name, expiry in expiries.items():
         if expiry - datetime.now(UTC) < _EXPIRY_WARNING:
             verb = "expired" if expiry < datetime.now(UTC) else "expires"
-            yield f"{name} {verb} on {_format_date(expiry)}"
+            kind = name.removesuffix("CA")
+            hint = f"; replace it with `talos-stacks rotate-ca {kind}`" if kind in CA_KINDS else ""
+            yield f"{name} {verb} on {_format_date(expiry)}{hint}"
 
 
 def _format_date(expiry: datetime | None) -> str | None:

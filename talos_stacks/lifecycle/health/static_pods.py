@@ -25,6 +25,8 @@ from talos_stacks.lifecycle.health.unmet import Unmet
 CONFIG_VERSION = "talos.dev/config-version"
 CONFIG_FILE_VERSION = "talos.dev/config-file-version"
 SECRETS_VERSION = "talos.dev/secrets-version"
+ETCD_CA_FINGERPRINT = "talos.dev/etcd-ca-fingerprint"
+"""From Talos 1.15 on, the API server's pod names the etcd CAs that it trusts."""
 _FINAL = "final-"
 """From Talos 1.14 on, a pod is rendered from a second resource with this prefix, which includes the defaults."""
 _CONFIG_FILES = ("AdmissionControlConfigs", "AuditPolicyConfigs", "AuthorizationConfigs")
@@ -53,9 +55,8 @@ class DesiredPod:
 
 def versions_of(pod: Mapping[str, Any]) -> dict[str, str]:
     annotations = pod["metadata"].get("annotations") or {}
-    return {
-        key: annotations[key] for key in (CONFIG_VERSION, CONFIG_FILE_VERSION, SECRETS_VERSION) if key in annotations
-    }
+    keys = (CONFIG_VERSION, CONFIG_FILE_VERSION, SECRETS_VERSION, ETCD_CA_FINGERPRINT)
+    return {key: annotations[key] for key in keys if key in annotations}
 
 
 async def desired_pods(client: Client) -> list[DesiredPod] | Unmet:

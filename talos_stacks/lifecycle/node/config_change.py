@@ -15,8 +15,10 @@ from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.outage import NodeOutage
 from talos_stacks.lifecycle.node.reboot import GOING_DOWN
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask, Outage, PriorState
+from talos_stacks.machineconfig.diff import compare, parse_documents
 from talos_stacks.machineconfig.impact import effects_of_texts, with_apply_mode
 from talos_stacks.machineconfig.impact_table import Impact
+from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.releases.versions import Version, parse_tag
 
 
@@ -136,8 +138,10 @@ class ConfigChange:
 
 
 async def has_config(machine: NodeRef, config: str, credentials: Credentials) -> bool:
+    """Return whether a node is known to run a config. A rotation or talosctl may have written it in another layout."""
     try:
         async with NODE_PROBE.client_pool(credentials) as client_pool:
-            return await (await client_pool.client(machine)).machine_configuration() == config
-    except TalosError:
+            running = await (await client_pool.client(machine)).machine_configuration()
+        return running == config or not compare(parse_documents(running), parse_documents(config))
+    except (TalosError, ConfigError):
         return False

@@ -15,11 +15,12 @@ from talos_stacks.lifecycle.health.polling import Report, WaitOptions, all_of, w
 from talos_stacks.lifecycle.manifests.run import retry_with_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.apply import Change, ConfigUpdater, RollingRestart, credentials
+from talos_stacks.lifecycle.rotation.etcd_ca import EtcdRestart
 from talos_stacks.lifecycle.rotation.pod_restart import PodRestart
 from talos_stacks.lifecycle.rotation.steps import CaHistory, CaKind, Pairs, RotationStep, apply_step, with_token
 from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.machinery.secrets import KeyPair, encode_pem
-from talos_stacks.state.resource import TOKEN
+from talos_stacks.state.resource import ETCD, KINDS, TOKEN
 
 
 @dataclass(frozen=True, repr=False)
@@ -32,6 +33,7 @@ class RotationPreflight:
     leaving: Collection[str]
     roster: Roster
     check: WorkloadCheck
+    accept_quorum_loss: bool
 
     async def run(self, kinds: Collection[str], wait_options: WaitOptions) -> None:
         """Raise OperationError if a node would stop the rotation of one of these secrets."""
@@ -43,7 +45,10 @@ class RotationPreflight:
     async def _pass_gates(self, kinds: Collection[str], machines: ConfigUpdater, wait_options: WaitOptions) -> None:
         running = machines.running([*self.control_planes, *self.workers])
         await all_of(require_identity(machines.newest, machine) for machine in running)
-        if set(kinds) == {"talos"}:  # A new Talos CA restarts nothing.
+        if ETCD in kinds:
+            etcd = EtcdRestart(self.control_planes, machines, wait_options, self.accept_quorum_loss)
+            await etcd.wait_until_can_begin()
+        if set(kinds) <= {"talos", ETCD}:  # These CAs restart no kubelet.
             return
         check = self.check if TOKEN in kinds else replace(self.check, is_enabled=False)
         await RollingRestart(self.control_planes, self.workers, machines, wait_options, check).wait_until_can_begin()
@@ -95,6 +100,7 @@ async def rotate(
     leaving: Collection[str] = (),
     roster: Roster | None = None,
     check: WorkloadCheck = DEFAULT_WORKLOAD_CHECK,
+    accept_quorum_loss: bool = False,
 ) -> None:
     """Roll the newest CAs and bootstrap token out to all nodes, or resume doing so. Raises OperationError.
 
@@ -109,6 +115,10 @@ async def rotate(
             await rotation.rotate_talos_ca()
         if len(set(authorities.kubernetes)) > 1:
             await rotation.rotate_kubernetes_ca()
+        if len(set(authorities.etcd)) > 1:
+            etcd = EtcdRestart(control_planes, machines, wait_options, accept_quorum_loss)
+            for step in RotationStep:
+                await etcd.change_all(*_change(step, CaKind.ETCD, authorities.etcd))
         if len(set(tokens)) > 1:
             await rotation.rotate_token(tokens)
 
@@ -198,4 +208,4 @@ class _Rotation:
 
 def _change(step: RotationStep, ca_kind: CaKind, pairs: Sequence[KeyPair]) -> tuple[Change, str]:
     """Return a step's change to the machine config, and its progress message."""
-    return partial(apply_step, step, kind=ca_kind, pairs=pairs), step.value.format(ca_kind.name.title())
+    return partial(apply_step, step, kind=ca_kind, pairs=pairs), step.value.format(KINDS[ca_kind.value])

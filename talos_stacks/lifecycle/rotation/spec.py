@@ -4,10 +4,12 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from talos_stacks.lifecycle.inputs import UNKNOWN
-from talos_stacks.state.resource import CA_KINDS, KINDS, TOKEN
+from talos_stacks.state.resource import CA_KINDS, CLIENT_CA_KINDS, KINDS, TOKEN
 
 ALREADY_ROTATED = "alreadyRotated"
 """The input that is true if the first secrets already result from the counted rotations."""
+ETCD_DOCUMENT = "EtcdCAConfig"
+"""The only form of the etcd CA in a machine config that can list further CAs."""
 
 
 def failures(inputs: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
@@ -34,7 +36,8 @@ def existing_secrets(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dic
         if inputs[f"{kind}First"] is UNKNOWN:  # the preview of a new cluster
             continue
         outputs[f"{kind}Pairs"] = state.get(f"{kind}Pairs") or _first_history(inputs, kind)
-        outputs[f"{kind}Client"] = state.get(f"{kind}Client") or {}
+        if kind in CLIENT_CA_KINDS:
+            outputs[f"{kind}Client"] = state.get(f"{kind}Client") or {}
     if inputs["tokenFirst"] is not UNKNOWN:
         outputs["tokens"] = state.get("tokens") or _first_history(inputs, TOKEN)
     return outputs

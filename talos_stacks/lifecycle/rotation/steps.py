@@ -15,17 +15,18 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from talos_stacks.clients.talos.machine_config import documents_in, entry
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.rotation.spec import existing_secrets
+from talos_stacks.lifecycle.rotation.spec import ETCD_DOCUMENT, existing_secrets
 from talos_stacks.machinery.clients import issue_identity
 from talos_stacks.machinery.pki import (
     CLIENT_LIFETIME,
     client_certificate,
+    generate_etcd_ca,
     generate_kubernetes_ca,
     generate_talos_ca,
     new_token,
 )
 from talos_stacks.machinery.secrets import KeyPair
-from talos_stacks.state.resource import CA_KINDS, TOKEN
+from talos_stacks.state.resource import CA_KINDS, CLIENT_CA_KINDS, ETCD, KINDS, TOKEN
 
 Pairs = tuple[KeyPair, ...]
 """The CAs of one kind, oldest first."""
@@ -33,27 +34,37 @@ Pairs = tuple[KeyPair, ...]
 
 @dataclass(frozen=True)
 class CaHistory:
-    """Every Talos CA and Kubernetes CA of a cluster, from the original one to the target one."""
+    """Every CA of a cluster, from the original one to the target one."""
 
     talos: Pairs
     kubernetes: Pairs
+    etcd: Pairs = ()
+    """Empty unless it is to be rotated."""
 
     @classmethod
     def of(cls, values: Mapping[str, Any]) -> "CaHistory":
-        return cls(*(tuple(KeyPair(**pair) for pair in values[f"{kind}Pairs"]) for kind in CA_KINDS))
+        return cls(*(tuple(KeyPair(**pair) for pair in values.get(f"{kind}Pairs", ())) for kind in CA_KINDS))
 
 
 def generate_secrets(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> dict[str, Any]:
     """Return the outputs: the existing secrets, one more for each new rotation, and a client of each newest CA."""
-    now = datetime.now(UTC)
     outputs = existing_secrets(state, inputs)
-    for kind, make in (("talos", generate_talos_ca), ("kubernetes", generate_kubernetes_ca)):
+    for kind in CA_KINDS:
         pairs = outputs[f"{kind}Pairs"]
-        new = [asdict(make(now)) for _ in range(len(pairs), inputs[kind] + 1)]
-        if new:
-            outputs |= {f"{kind}Pairs": [*pairs, *new], f"{kind}Client": asdict(_client(kind, KeyPair(**new[-1])))}
+        current = KeyPair(**pairs[-1])
+        new = [_generate_ca(kind, inputs["contract"], current) for _ in range(len(pairs), inputs[kind] + 1)]
+        outputs[f"{kind}Pairs"] = [*pairs, *map(asdict, new)]
+        if new and kind in CLIENT_CA_KINDS:
+            outputs[f"{kind}Client"] = asdict(_client(kind, new[-1]))
     outputs["tokens"] = [*outputs["tokens"], *(new_token() for _ in range(len(outputs["tokens"]), inputs[TOKEN] + 1))]
     return outputs
+
+
+def _generate_ca(kind: str, contract: str, current: KeyPair) -> KeyPair:
+    now = datetime.now(UTC)
+    if kind == "talos":
+        return generate_talos_ca(now, contract, current)
+    return generate_etcd_ca(now, contract) if kind == ETCD else generate_kubernetes_ca(now, contract)
 
 
 def _client(kind: str, authority: KeyPair) -> KeyPair:
@@ -63,22 +74,23 @@ def _client(kind: str, authority: KeyPair) -> KeyPair:
 
 
 _TEXT, _MAP, _LIST = "tag:yaml.org,2002:str", "tag:yaml.org,2002:map", "tag:yaml.org,2002:seq"
-_DOCUMENT = "KubeAPIServerCAConfig"
+_KUBERNETES_DOCUMENT = "KubeAPIServerCAConfig"
 
 
 class RotationStep(Enum):
     """A step of a CA rotation. The values are progress messages."""
 
-    ACCEPT = "trusts the new {} CA in addition to the old one"
-    ISSUE = "uses the new {} CA and still trusts the old one"
-    DROP = "trusts only the new {} CA"
+    ACCEPT = "trusts the new {} in addition to the old one"
+    ISSUE = "uses the new {} and still trusts the old one"
+    DROP = "trusts only the new {}"
 
 
 class CaKind(Enum):
-    """Which CA to rotate. The value is its section in the machine config."""
+    """Which CA to rotate. The value is its name in the stack file."""
 
-    TALOS = "machine"
-    KUBERNETES = "cluster"
+    TALOS = "talos"
+    KUBERNETES = "kubernetes"
+    ETCD = "etcd"
 
 
 @dataclass(frozen=True)
@@ -87,6 +99,11 @@ class Trust:
 
     ca: str
     accepted: tuple[str, ...]
+
+
+def read_trust(text: str, kind: CaKind) -> Trust:
+    """Return the CAs of one kind in a machine config. Raises OperationError if it has no place for them."""
+    return _ca_settings(documents_in(text), kind).read()
 
 
 def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyPair]) -> str:
@@ -99,7 +116,7 @@ def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyP
     current, new = settings.read(), pairs[-1]
     if current.ca not in [pair.crt.strip() for pair in pairs]:
         raise OperationError(
-            f"its {kind.name.title()} CA never belonged to this stack; check that the node is part of this cluster"
+            f"its {KINDS[kind.value]} never belonged to this stack; check that the node is part of this cluster"
         )
     target = _trust_after(step, current, new.crt.strip(), {pair.crt.strip() for pair in pairs[:-1]})
     if target == current:
@@ -133,14 +150,19 @@ def _trust_after(step: RotationStep, current: Trust, new: str, old: set[str]) ->
 
 
 def _ca_settings(documents: Sequence[MappingNode], ca_kind: CaKind) -> "_Fields | _Document":
-    """Locate a CA's settings: in the v1alpha1 document, or from contract 1.14 on in a separate document."""
+    """Locate a CA's settings: in the v1alpha1 document, or with a newer contract in a separate document."""
     is_worker = _value(entry(_main(documents), "machine"), "type") == "worker"
-    own = next((document for document in documents if _value(document, "kind") == _DOCUMENT), None)
-    if ca_kind is CaKind.KUBERNETES and own is not None:
-        return _Document(own, is_worker)
-    section = entry(_main(documents), ca_kind.value)
+    by_kind = {_value(document, "kind"): document for document in documents}
+    if ca_kind is CaKind.ETCD:
+        if ETCD_DOCUMENT not in by_kind:
+            raise OperationError(f"its machine config has no {ETCD_DOCUMENT}, so etcd cannot trust a second CA")
+        return _Document(by_kind[ETCD_DOCUMENT], is_worker)
+    if ca_kind is CaKind.KUBERNETES and _KUBERNETES_DOCUMENT in by_kind:
+        return _Document(by_kind[_KUBERNETES_DOCUMENT], is_worker)
+    name = "machine" if ca_kind is CaKind.TALOS else "cluster"
+    section = entry(_main(documents), name)
     if not isinstance(section, MappingNode):
-        raise OperationError(f"its machine config has no {ca_kind.value} section")
+        raise OperationError(f"its machine config has no {name} section")
     return _Fields(section, is_worker)
 
 
@@ -170,7 +192,7 @@ class _Fields:
 
 @dataclass(frozen=True)
 class _Document:
-    """A KubeAPIServerCAConfig, with PEM certificates. On a worker, the issuing CA is the first accepted one."""
+    """A KubeAPIServerCAConfig or an EtcdCAConfig, in PEM. On a worker, the issuing CA is the first accepted one."""
 
     document: MappingNode
     is_worker: bool

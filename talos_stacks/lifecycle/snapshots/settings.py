@@ -97,15 +97,17 @@ class OwnKeys:
     """The secrets with which a stack decrypts its snapshots. Each is empty if it is not set or not known."""
 
     etcd_ca: KeyPair | None = None
-    """The source of the key that needs no setting. No rotation changes this CA, and no worker has it."""
+    """The source of the key that needs no setting. No worker has this CA."""
     stored: str = ""
     """The value of ``SNAPSHOT_IDENTITY_KEY``, with the newest identity first."""
+    former_etcd_cas: tuple[KeyPair, ...] = ()
+    """The etcd CAs that rotations have replaced. Their keys only decrypt, because they may have leaked."""
 
     @property
     def identity(self) -> str:
         """All identities, one on each line."""
-        derived = derive_identity(self.etcd_ca.key) if self.etcd_ca else ""
-        return f"{derived}\n{self.stored}".strip()
+        derived = [derive_identity(ca.key) for ca in (self.etcd_ca, *self.former_etcd_cas) if ca]
+        return "\n".join([*derived, self.stored]).strip()
 
     @property
     def recipients(self) -> list[str]:

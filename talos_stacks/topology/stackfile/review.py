@@ -99,7 +99,7 @@ _CLUSTER = _keys(
     "architecture imported talosAccess allowSchedulingOnControlPlanes bootstrapNode data",
     review="name endpoint remoteAccess imageFactory bootstrap backup",
     versions=_keys("talos kubernetes contract contractProof withoutDefaults allowUntested"),
-    secrets=_keys(review="generate importFrom", rotations=_keys("talos kubernetes token")),
+    secrets=_keys(review="generate importFrom", rotations=_keys("talos kubernetes etcd token")),
     network=_ZONE_NETWORK
     | _keys(
         "nodes vip interface cni kubeProxy podSubnets serviceSubnets dnsDomain discovery exactAddresses",

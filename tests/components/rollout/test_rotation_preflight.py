@@ -5,10 +5,12 @@ import pytest
 from talos_stacks.components.update.checks import require_rotatable_nodes
 
 from talos_stacks.lifecycle.node.annotations import UNVERIFIED
-from talos_stacks.state.resource import KINDS
 from tests.components.rollout.memory_stack import NEEDS_REBOOT, config_of
 
 pytestmark = pytest.mark.slow
+
+KINDS = ("talos", "kubernetes", "token")
+"""The etcd CA needs a newer cluster, which tests/lifecycle/rotation/test_etcd_ca.py has."""
 
 
 def is_dead(memory):

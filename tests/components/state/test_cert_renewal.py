@@ -14,7 +14,7 @@ from talos_stacks.machinery import client_certificate, generate_secrets
 from talos_stacks.machinery.clients import certificate_expiry
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.state import SIGNATURE_KEY
-from talos_stacks.state.resource import CA_KINDS
+from talos_stacks.state.resource import CLIENT_CA_KINDS
 from tests.components.mocked import run_program
 from tests.e2e.support.small import small_cluster
 from tests.state.replacement import UNFINISHED
@@ -39,8 +39,9 @@ def secret(value: Any) -> dict[str, str]:
 def state(issued: datetime) -> list[dict[str, Any]]:
     """Return the state after a rotation of both CAs, with client certificates issued at that time."""
     originals = {"talosFirst": as_properties(BUNDLE.os), "kubernetesFirst": as_properties(BUNDLE.k8s)}
-    outputs = steps.generate_secrets({}, {"talos": 1, "kubernetes": 1, "token": 0, "tokenFirst": "", **originals})
-    talos, kubernetes = (KeyPair(**outputs[f"{kind}Pairs"][1]) for kind in CA_KINDS)
+    originals |= {"etcdFirst": as_properties(BUNDLE.etcd), "tokenFirst": "", "contract": "v1.15"}
+    outputs = steps.generate_secrets({}, {"talos": 1, "kubernetes": 1, "etcd": 0, "token": 0, **originals})
+    talos, kubernetes = (KeyPair(**outputs[f"{kind}Pairs"][1]) for kind in CLIENT_CA_KINDS)
     client = client_certificate(talos, now=issued)
     outputs["talosClient"] = as_properties(client)
     outputs["kubernetesClient"] = as_properties(client_certificate(kubernetes, "system:masters", "admin", now=issued))
@@ -62,7 +63,7 @@ def test_rotated_client_certificates_are_renewed_everywhere_in_the_state() -> No
     migrated = renewal.migrate(pulumi.StateMigrationArgs("urn", state(LONG_AGO)))
     assert renewal.renewed and migrated is not None
     rotated, applied = migrated.new_state
-    talos, kubernetes = (json.loads(rotated["outputs"][f"{kind}Client"]["plaintext"]) for kind in CA_KINDS)
+    talos, kubernetes = (json.loads(rotated["outputs"][f"{kind}Client"]["plaintext"]) for kind in CLIENT_CA_KINDS)
     assert all(certificate_expiry(client["crt"]) > NOW + timedelta(days=364) for client in (talos, kubernetes))
     assert renewal.renewed == [encoded(talos["crt"]), encoded(kubernetes["crt"])]
     configuration = applied["inputs"]["clientConfiguration"]

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from talos_stacks.lifecycle.updates.pending import PendingChanges
+from talos_stacks.machinery import parse_configuration
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.components.mocked import Inputs, Request, plain, registered, requests
@@ -46,7 +47,7 @@ def test_rotated_secrets_are_protected_and_stored_before_rollout() -> None:
     resources = rotation_requests(talos=1, kubernetes=1)
     rotated = resources[ROTATED]
     assert rotated.protect
-    secret = {"talosPairs", "talosClient", "kubernetesPairs", "kubernetesClient", "tokens"}
+    secret = {"talosPairs", "talosClient", "kubernetesPairs", "kubernetesClient", "etcdPairs", "tokens"}
     assert {*rotated.additionalSecretOutputs} == secret
     assert "rotated-secrets" in dependency_names(resources[ROTATION])
     provider = resources["talos-lifecycle", "rotation"]
@@ -69,6 +70,17 @@ def test_clients_use_only_the_newest_talos_ca(kind: str, other: str) -> None:
     assert ca == resources["talos-lifecycle", "machines"]["ca"]
     assert (ca == rotated["talosFirst"]["crt"]) is (kind == "kubernetes")
     assert (rotated[kind], rotated[other]) == (1, 0)
+
+
+def test_configs_get_the_newest_etcd_ca_and_other_rotations_do_not_read_it() -> None:
+    resources: Any = plain(inputs(etcd=1))
+    configs = (
+        values["machineConfigurationInput"] for (kind, _), values in resources.items() if kind == "ConfigurationApply"
+    )
+    cas = {parse_configuration(config).key_pair("cluster", "etcd", "ca").crt for config in configs}
+    old, new = (pair["crt"] for pair in resources[ROTATION]["etcdPairs"])
+    assert cas == {new, ""} and old == resources[ROTATED]["etcdFirst"]["crt"] != new
+    assert "etcdPairs" not in inputs(token=1)[ROTATION], "an older state lacks it, so a preview would not know it"
 
 
 def test_token_rotation_adds_a_new_bootstrap_token() -> None:

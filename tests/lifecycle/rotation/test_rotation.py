@@ -11,7 +11,6 @@ import pytest
 import yaml
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
-from talos_stacks.clients.talos.machine_config import documents_in
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.ca import rotate
@@ -19,9 +18,9 @@ from talos_stacks.lifecycle.rotation.steps import (
     CaHistory,
     CaKind,
     RotationStep,
-    _ca_settings,
     apply_step,
     generate_secrets,
+    read_trust,
     with_token,
 )
 from talos_stacks.machinery import client_certificate
@@ -57,7 +56,7 @@ def configuration(own: KeyPair, *accepted: KeyPair, role: str = "controlplane") 
 
 def configured_cas(text: str, place: CaKind = CaKind.TALOS) -> tuple[str, tuple[str, ...]]:
     """Return a machine config's issuing CA and its accepted CAs."""
-    trust = _ca_settings(documents_in(text), place).read()
+    trust = read_trust(text, place)
     return trust.ca, trust.accepted
 
 
@@ -120,6 +119,9 @@ def test_generation_keeps_old_secrets_and_issues_a_new_client(pairs: tuple[KeyPa
         "kubernetesFirst": {"crt": kubernetes.crt, "key": kubernetes.key},
         "tokenFirst": "abcdef.0123456789abcdef",
         "kubernetes": 0,
+        "etcdFirst": first,
+        "etcd": 0,
+        "contract": "v1.14",
     }
     once = generate_secrets({}, {"talos": 1, "token": 0, **inputs})
     twice = generate_secrets({"talos": 1, **once}, {"talos": 2, "token": 1, **inputs})

@@ -149,7 +149,7 @@ def rotate(world, kind, is_worker_leaving=False):
         nodes["w1"]["leaves"] = True
         memory.defects.kubelet.add("worker")
     inputs = {f"{name}Pairs": list(map(asdict, pairs)) for name, pairs in history.items()}
-    inputs |= {"controlPlanes": [nodes["cp1"]], "workers": [nodes["w1"]], "timeout": TIMEOUT}
+    inputs |= {"controlPlanes": [nodes["cp1"]], "workers": [nodes["w1"]], "timeout": TIMEOUT, "acceptQuorumLoss": False}
     inputs["tokens"] = [_OLD_TOKEN, _NEW_TOKEN] if kind == "token" else [_OLD_TOKEN]
     old, new = inputs["tokens"] if kind == "token" else (encode_pem(pair.crt) for pair in history[kind])
 

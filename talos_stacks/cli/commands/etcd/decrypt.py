@@ -69,7 +69,7 @@ def _own_identities(stack: StackFile, topology: Topology, beside: SnapshotStorag
     source = secrets_source(topology, stack.folder, config)
     yield OwnKeys(source.etcd_ca if source else None, config.get(SNAPSHOT_IDENTITY_KEY, "")).identity
     if deployed := stack_state.read_if_available(stack):
-        yield OwnKeys(deployed.bundle.etcd).identity
+        yield OwnKeys(deployed.bundle.etcd, former_etcd_cas=deployed.former_etcd_cas).identity
     for bundle in read_kept_secrets(backend.pulumi_stack(stack), beside):
         yield OwnKeys(bundle.etcd).identity
 

@@ -26,6 +26,7 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation import spec as rotation_spec
 from talos_stacks.lifecycle.talos_access import spec as talos_access_spec
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
+from talos_stacks.state.resource import ETCD
 
 
 class KubernetesResource(Resource):
@@ -214,9 +215,12 @@ class RotationResource(Resource):
         from talos_stacks.lifecycle.rotation.steps import CaHistory
 
         control_planes, workers = inputs["controlPlanes"], inputs["workers"]
+        authorities = CaHistory.of(inputs)
+        if state.get(ETCD) == len(authorities.etcd) - 1:  # It is complete, perhaps since before any node existed.
+            authorities = replace(authorities, etcd=())
         if control_planes:
             await rotate(
-                CaHistory.of(inputs),
+                authorities,
                 inputs.get("tokens") or (),  # absent in states from before token rotation existed
                 [NodeRef(node["node"], node["address"]) for node in control_planes],
                 [NodeRef(node["node"], node["address"]) for node in workers],
@@ -225,6 +229,7 @@ class RotationResource(Resource):
                 leaving={node["node"] for node in (*control_planes, *workers) if node["leaves"]},
                 roster=call.roster.for_updates(),
                 check=call.health_checks.workloads,
+                accept_quorum_loss=inputs["acceptQuorumLoss"],
             )
         return {}
 
