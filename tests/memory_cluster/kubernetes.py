@@ -66,17 +66,19 @@ class Kubernetes:
     def uncordon(self, name):
         self.patch_node(name, {"spec": {"unschedulable": None}})
 
-    def patch_node(self, name, patch):
-        """Of the managed fields, only those of the request that has cordoned the Node are kept."""
+    def patch_node(self, name, patch, manager="kubectl"):
+        """The managed fields are those of the request that has cordoned the Node, and the labels of each manager."""
         was_cordoned = name in self.cordoned
+        before = dict(self.nodes[name]["metadata"])
         self.nodes[name].update(merge_patch(self.nodes[name], patch))
         metadata = self.nodes[name]["metadata"]
-        if name not in self.cordoned:
-            metadata.pop("managedFields", None)
-        elif not was_cordoned:
+        entries = before.get("managedFields", ())
+        cordon = [entry for entry in entries if "f:spec" in entry["fieldsV1"] and name in self.cordoned]
+        if name in self.cordoned and not was_cordoned:
             annotations = {f"f:{key}": {} for key in patch.get("metadata", {}).get("annotations", ())}
             fields = {"f:spec": {"f:unschedulable": {}}, "f:metadata": {"f:annotations": annotations}}
-            metadata["managedFields"] = [{"fieldsV1": fields}]
+            cordon = [{"fieldsV1": fields}]
+        metadata["managedFields"] = [*cordon, *_label_entries(before, metadata.get("labels", {}), manager)]
 
     def set_ready(self, name, status):
         """Set the Ready condition to True, False or "Unknown"."""
@@ -97,3 +99,17 @@ class Kubernetes:
     def renew_lease(self, name):
         spec = {"renewTime": datetime.fromtimestamp(time.time(), UTC).isoformat()}
         self.add("leases", {"metadata": {"name": name, "namespace": "kube-node-lease"}, "spec": spec})
+
+
+def _label_entries(before, labels, manager):
+    """Return the managed fields of a Node's labels. A label belongs to the manager that has last changed it."""
+    owners = {}
+    for entry in before.get("managedFields", ()):
+        for key in entry["fieldsV1"].get("f:metadata", {}).get("f:labels", ()):
+            owners[key.removeprefix("f:")] = entry["manager"]
+    owners |= {key: manager for key, value in labels.items() if before.get("labels", {}).get(key) != value}
+    return [
+        {"manager": owner, "operation": "Update", "fieldsV1": {"f:metadata": {"f:labels": {f"f:{key}": {}}}}}
+        for key, owner in owners.items()
+        if key in labels
+    ]

@@ -179,7 +179,7 @@ class _ObjectRequest:
 
     def _patch_node(self):
         item = self._get()
-        self._kubernetes.patch_node(self._name, self._body)
+        self._kubernetes.patch_node(self._name, self._body, self._query["fieldManager"])
         return item
 
     def _evict(self):

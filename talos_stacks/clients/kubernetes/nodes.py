@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from talos_stacks.clients.kubernetes.client import OWN_MANAGERS, Client, unless_not_found
+from talos_stacks.clients.kubernetes.client import FIELD_MANAGER, OWN_MANAGERS, Client, unless_not_found
 
 REGION_LABEL, ZONE_LABEL = "topology.kubernetes.io/region", "topology.kubernetes.io/zone"
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
@@ -41,6 +41,8 @@ class Node:
     """The ID that a cloud provider has given the Node, if any."""
     taint_objects: Sequence[Mapping[str, str]] = field(default=(), compare=False)
     resource_version: str | None = field(default=None, compare=False)
+    own_labels: frozenset[str] = frozenset()
+    """The keys of the labels that have no other field manager than ours."""
 
     @classmethod
     def of(cls, found: Mapping[str, Any]) -> "Node":
@@ -62,6 +64,7 @@ class Node:
             str(spec.get("providerID") or ""),
             tuple(spec.get("taints") or ()),
             metadata.get("resourceVersion"),
+            _own_labels(metadata),
         )
 
     @property
@@ -94,15 +97,24 @@ def _cordon_annotations(metadata: Mapping[str, Any]) -> frozenset[str] | None:
         if "f:unschedulable" not in (entry.get("fieldsV1") or {}).get("f:spec", ()):
             continue
         if entry.get("manager") not in OWN_MANAGERS:
-            return frozenset(_annotations_of(entry))
+            return frozenset(_keys_of(entry, "annotations"))
         # An annotation that an earlier release has set stays under that release's name.
-        return frozenset(key for own in entries if own.get("manager") in OWN_MANAGERS for key in _annotations_of(own))
+        own = (other for other in entries if other.get("manager") in OWN_MANAGERS)
+        return frozenset(key for other in own for key in _keys_of(other, "annotations"))
     return None
 
 
-def _annotations_of(entry: Mapping[str, Any]) -> list[str]:
+def _own_labels(metadata: Mapping[str, Any]) -> frozenset[str]:
+    own, others = set[str](), set[str]()
+    for entry in metadata.get("managedFields") or ():
+        (own if entry.get("manager") == FIELD_MANAGER else others).update(_keys_of(entry, "labels"))
+    return frozenset(own - others)
+
+
+def _keys_of(entry: Mapping[str, Any], section: str) -> list[str]:
+    """Return the keys of the labels or the annotations that an entry of managedFields owns."""
     fields = entry.get("fieldsV1") or {}
-    return [key.removeprefix("f:") for key in fields.get("f:metadata", {}).get("f:annotations", ())]
+    return [key.removeprefix("f:") for key in fields.get("f:metadata", {}).get(f"f:{section}", ())]
 
 
 def _has_ready_status(status: Mapping[str, Any], *values: str) -> bool:

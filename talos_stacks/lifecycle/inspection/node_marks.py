@@ -17,10 +17,12 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.role import CONTROL_PLANE_LABELS, role_labels_in
+from talos_stacks.topology.role import CONTROL_PLANE_LABELS, ROLE_LABEL, role_labels_in
 
 CHANGING = "talos-stacks.dev/changing-marks"
 """The annotation with the marks that a config adds or drops. It precedes that config, which then no longer says so."""
+COPIED = "talos-stacks.dev/labels-copied"
+"""Marks a Node that has inherited the labels of a kubeadm Node, so that one which the user removes stays removed."""
 _OWNED_TAINTS = "talos.dev/owned-taints"
 _ROLE = "node-role.kubernetes.io/control-plane"
 """Only some contracts spell out this label and this taint, so a config without them does not drop them."""
@@ -81,7 +83,8 @@ class MarkChanges:
             return mark in managed or mark in changing or mark.key in node.known_role.taints
 
         def is_ours(mark: Mark) -> bool:
-            return mark.key != _ROLE and (mark in changing or (bool(mark.effect) and mark.key in owned))
+            keys = owned if mark.effect else _own_role_labels(found)
+            return mark.key != _ROLE and (mark in changing or mark.key in keys)
 
         def unwaived(marks: Iterable[Mark]) -> set[Mark]:
             return {mark for mark in marks if without_waived(topology, node, [Fault(str(mark), "", "")])}
@@ -134,6 +137,14 @@ def _managed_marks(config: str) -> set[Mark]:
         if effect:
             marks.add(Mark(key, value, effect))
     return marks
+
+
+def _own_role_labels(found: KubernetesNode) -> set[str]:
+    """Return the role labels that an update has set for a config. A restore of etcd brings back removed ones.
+
+    Inherited labels have the same field manager, although no config has them.
+    """
+    return set() if COPIED in found.annotations else {key for key in found.own_labels if key.startswith(ROLE_LABEL)}
 
 
 def _changing_marks(found: KubernetesNode) -> set[Mark]:

@@ -10,13 +10,12 @@ from talos_stacks.clients.talos import CredentialsError, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.lifecycle.health.polling import WaitOptions, poll_until, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.inspection.node_marks import COPIED
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.pod_network import wait_for_pod_network
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.spec import SKIP, is_skipped
 
-COPIED = "talos-stacks.dev/labels-copied"
-"""Marks a Node that has got its labels, so that a label which the user removes later stays removed."""
 _CSI_NODES = "/apis/storage.k8s.io/v1/csinodes"
 _MACHINE_PREFIXES = (
     "kubernetes.io/hostname",

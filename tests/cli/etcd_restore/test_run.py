@@ -82,6 +82,16 @@ def test_deployed_worker_registers_again_although_the_stack_file_lacks_it(projec
     assert memory.changes[-1] == "ServiceRestart w2" and "warning" not in shown
 
 
+@pytest.mark.parametrize("is_retired", [False, True])
+def test_node_of_a_retiring_worker_is_named_once_its_retirement_has_finished(project, memory, is_retired):
+    project.stack["nodes"][-1]["retire"] = True
+    if is_retired:
+        nodes = {name: applied for name, applied in project.state.nodes.items() if name != "w2"}
+        project.state = replace(project.state, nodes=nodes, memberships=frozenset(nodes))
+        memory["w2"].power_off()
+    assert ("`kubectl delete node w2`" in project.restore("--discard-current").err) == is_retired
+
+
 @pytest.mark.parametrize("has_state", [False, True])
 def test_workers_come_from_the_stack_file_if_no_state_has_them(project, memory, has_state):
     project.state = replace(project.state, nodes={}, memberships=frozenset(), is_bootstrapped=False)

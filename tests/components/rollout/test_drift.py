@@ -1,6 +1,7 @@
 """A plain update undoes what was changed outside Pulumi, and gives each Node the labels and taints of its config."""
 
 import json
+from copy import deepcopy
 from dataclasses import replace
 from functools import cache
 from unittest.mock import AsyncMock
@@ -14,7 +15,7 @@ from talos_stacks.clients.kubernetes import Node
 from talos_stacks.core.internal_variables import CONFIRMED_DRIFT, PRECEDES_UPDATE
 from talos_stacks.engine.status.desired import DesiredState
 from talos_stacks.lifecycle.health.cluster import NodeReport
-from talos_stacks.lifecycle.inspection.node_marks import CHANGING
+from talos_stacks.lifecycle.inspection.node_marks import CHANGING, COPIED
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
 from talos_stacks.lifecycle.updates.catch_up import find_drift
 from talos_stacks.lifecycle.updates.drift import found_work, with_found_work
@@ -226,6 +227,23 @@ async def test_deleted_role_label_is_drift(deployed, plan):
     assert (await deployed.up(plan(WITH_ROLE))).is_success and labels(deployed, "w2") == {ROLE: ""}
 
 
+async def test_removed_role_label_that_a_restore_brings_back_is_removed_again(deployed, plan):
+    await deployed.up(plan(WITH_ROLE))
+    snapshot = deepcopy(deployed.memory.kubernetes.nodes["w1"])
+    assert (await deployed.up(plan(START))).is_success and labels(deployed) == {}
+    deployed.memory.kubernetes.nodes["w1"] = snapshot
+    assert status(deployed, plan(START)) == {"w1": f"remove the label {ROLE}"}
+    assert (await deployed.up(plan(START))).is_success and labels(deployed) == {}
+
+
+@pytest.mark.parametrize(("manager", "annotations"), [("kubectl", {}), ("talos-stacks", {COPIED: "true"})])
+async def test_role_label_of_the_user_or_of_a_kubeadm_node_stays(deployed, plan, manager, annotations):
+    patch = {"metadata": {"labels": {ROLE: ""}, "annotations": annotations}}
+    deployed.memory.kubernetes.patch_node("w1", patch, manager)
+    assert status(deployed, plan(START)) == {}
+    assert (await deployed.up(plan(START))).is_success and labels(deployed) == {ROLE: ""}
+
+
 @pytest.mark.parametrize("held", [(), ("w2",)])
 async def test_role_label_that_a_deleted_resource_removes_comes_back(deployed, plan, monkeypatch, held):
     async def delete(_):
@@ -254,7 +272,7 @@ async def test_patch_cannot_make_a_worker_pass_for_a_control_plane(deployed, pla
 
 def _ignoring_taints(patch_node):
     """Act as an admission policy that keeps the taints."""
-    return lambda name, patch: patch_node(name, {**patch, "spec": {**patch.get("spec", {}), "taints": None}})
+    return lambda name, patch, *by: patch_node(name, {**patch, "spec": {**patch.get("spec", {}), "taints": None}}, *by)
 
 
 @pytest.mark.parametrize(

@@ -259,7 +259,8 @@ async def _reconcile_nodes(context: ClusterContext, control_planes: Sequence[Nod
     workers = [NodeRef.of(node) for node in topology.workers]
     if state and state.is_bootstrapped:
         workers = [NodeRef(name, node.address) for name, node in state.nodes.items() if not node.is_controlplane]
-    others = [*context.members, *map(NodeRef.of, (*topology.nodes, *topology.retiring))]
+    leaving = [node for node in topology.retiring if state and node.name in state.locations]
+    others = [*context.members, *map(NodeRef.of, (*topology.nodes, *leaving))]
     await reconcile_nodes(
         list(map(NodeRef.of, control_planes)), workers, others, context.credentials, context.wait_options
     )
