@@ -188,6 +188,12 @@ kubernetes: setup ## find the Kubernetes control planes for LAB_KUBERNETES=real 
 tested-kubernetes: setup
 	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.33 v1.34
 
+.PHONY: talos-diff
+talos-diff: setup ## report what a Talos release changes for this project: make talos-diff TALOS=../talos TAG=v1.16.0 [SINCE=v1.15.0] [EXTENSIONS=../extensions] [OVERLAYS=../overlays]
+	@$(if $(and $(TALOS),$(TAG)),,echo "name a Git repository of Talos and a tag: make $@ TALOS=../talos TAG=v1.16.0" >&2; exit 2)
+	@$(BIN)/python -m tools.talos_diff "$(TALOS)" "$(TAG)" $(if $(SINCE),--since "$(SINCE)") \
+		$(if $(EXTENSIONS),--extensions "$(EXTENSIONS)") $(if $(OVERLAYS),--overlays "$(OVERLAYS)")
+
 .PHONY: structure
 structure: setup library ## regenerate talos_stacks/machinery/structure/releases from the types of Talos's Go library
 	@$(BIN)/python -m tests.oracle.structure

@@ -66,7 +66,12 @@ def _run_go(*arguments: str) -> dict[str, Any]:
 @cache
 def code_of(file: Path) -> str:
     """Return a file's text without comments."""
-    return _COMMENT.sub(lambda match: match[1] or "", file.read_text())
+    return strip_comments(file.read_text())
+
+
+def strip_comments(text: str) -> str:
+    """Return Go or protobuf source without its comments."""
+    return _COMMENT.sub(lambda match: match[1] or "", text)
 
 
 def flag_definitions(file: Path) -> Iterator[tuple[str, str]]:

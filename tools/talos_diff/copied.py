@@ -1,0 +1,47 @@
+"""Read the parts of Talos that we port, simulate or describe, but that no name in our source leads to."""
+
+from collections.abc import Iterator
+
+from tools.talos_diff.go import read_behavior
+from tools.talos_diff.report import Fact
+from tools.talos_diff.repository import Tree
+from tools.talos_diff.usage import Usage
+
+_CONFIG = "pkg/machinery/config/"
+_MACHINED = "internal/app/machined/pkg/"
+_VERSION_CHANGES = "machineconfig/version_changes/table.py"
+COPIED = {
+    f"{_CONFIG}merge/*.go": ("machinery/merge.py",),
+    f"{_CONFIG}configpatcher/*.go": ("machinery/patches.py",),
+    f"{_CONFIG}configloader/*.go": ("machinery/decode.py", "machinery/deletions.py"),
+    f"{_CONFIG}encoder/encoder.go": ("machinery/encode.py",),
+    f"{_CONFIG}container/*.go": ("machinery/checks/cross_document.py", "machinery/moved_fields.py"),
+    f"{_CONFIG}generate/*.go": ("machinery/base.py", "machinery/secrets.py"),
+    "pkg/machinery/imager/quirks/quirks.go": ("machinery/releases/talos_features.py", "simulator/machine/releases.py"),
+    "pkg/machinery/role/role.go": ("machinery/clients.py",),
+    "pkg/machinery/platforms/platforms.go": ("topology/images.py",),
+    f"{_MACHINED}runtime/v1alpha1/v1alpha1_sequencer*.go": (
+        "simulator/machine/sequences.py",
+        "machineconfig/impact.py",
+    ),
+    f"{_MACHINED}controllers/k8s/control_plane_final.go": ("machinery/arguments.py",),
+    f"{_MACHINED}controllers/runtime/kernel_param_defaults.go": (_VERSION_CHANGES,),
+    "pkg/kernel/kspp/*.go": (_VERSION_CHANGES,),
+    "hack/cri-containerd.toml": (_VERSION_CHANGES,),
+    "hack/cri-plugin.part": (_VERSION_CHANGES,),
+    "hack/modules-amd64.txt": (_VERSION_CHANGES,),
+}
+"""Our files for each pattern of Talos's files."""
+
+
+def read_copied(tree: Tree, _: Usage) -> Iterator[Fact]:
+    """Yield the declarations of each Go file, and the lines of any other."""
+    for pattern, ours in COPIED.items():
+        for path, text in tree.files(pattern).items():
+            if path.endswith(".go"):
+                parts = read_behavior(text)
+            else:
+                lines = (line.strip() for line in text.splitlines())
+                parts = {line: "" for line in lines if line and not line.startswith("#")}
+            for name, code in parts.items():
+                yield Fact(path, name, code, ours, path)
