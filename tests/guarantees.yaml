@@ -755,6 +755,13 @@ Data:
     every_run:
       - lifecycle/snapshots/test_source_member.py::test_no_snapshot_is_taken_from_a_corrupt_member
       - cli/test_etcd_repairs.py::test_rejoin_repairs_the_corrupt_member_and_no_other
+  - text: After the loss of all etcd data, `up` changes nothing, and names the restore of the newest snapshot.
+    every_run:
+      - advice/test_total_loss.py::test_restore_of_the_newest_snapshot_is_named_and_works
+      - advice/test_total_loss.py::test_one_node_that_may_have_data_is_no_total_loss
+      - e2e/test_total_loss.py::test_update_stops_until_the_restore_that_it_names
+    later:
+      - e2e/test_total_loss.py::test_deleted_vm_of_the_only_control_plane_is_not_recreated_and_the_stack_can_be_destroyed
   - text: A restore saves the current data first.
     every_run:
       - cli/test_etcd_repairs.py::test_restore_goes_back_in_time_and_saves_the_current_data

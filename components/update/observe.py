@@ -45,6 +45,7 @@ from ..changes.read_once import check_breaking_changes, find_breakages
 from ..changes.secrets import check_removed_providers, check_secrets_stay_readable, check_tokens_stay_valid
 from ..changes.talos_version import depends_on_pods, nodes_with_new_behavior
 from ..inputs.plan import RenderedStack
+from ..inputs.project_folder import project_folder
 from ..runtime.registry import current_program
 
 T = TypeVar("T")
@@ -57,6 +58,21 @@ _RULES_FOR_KUBEADM_SETTINGS = (
     check_removed_providers,
 )
 """The rules that would reject the repair of a node that has joined a kubeadm cluster with a wrong setting."""
+
+
+async def require_etcd_data(state: DeployedState, topology: Topology) -> None:
+    """Raise ``pulumi.RunError`` if only a restore can bring the cluster back, because no update could finish.
+
+    Of the previews, only that of an `up` contacts the nodes for this.
+    """
+    if not (state.kubeconfig and state.talos_cas and _is_part_of_update()):
+        return
+    if any(command.operation in ("destroy", "refresh") for command in invocations(pulumi.get_stack())):
+        return  # These run the program with --run-program.
+    from talos_stacks.lifecycle.snapshots.total_loss import find_total_loss  # not needed in a preview
+
+    if loss := await find_total_loss(state, topology, admin_candidates(state)[0]):
+        raise pulumi.RunError(f"nothing was changed: {loss.describe(topology, project_folder())}")
 
 
 async def with_drift(

@@ -20,10 +20,10 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.trees import walk
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.findings import NOTHING, Finding, join_names
-from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
+from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN, has_lost_machine
 from talos_stacks.lifecycle.rollout.health import HEAD_START
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
-from talos_stacks.state import StateIndex, StateResource, reveal, urn_name, urn_type
+from talos_stacks.state import StateIndex, reveal, urn_name, urn_type
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.machine_changes import DEFAULTS
 from talos_stacks.state.report import ProgramReport, send
@@ -151,7 +151,7 @@ class MachineSteps:
         self._memberships, self._owners = state.recorded(tokens.MEMBERSHIP), _owners(state)
         nodes = (*topology.nodes, *topology.retiring)
         self._members = [node for node in nodes if node.name in given.machines and node.name in self._memberships]
-        self._gone = {node.name for node in self._members if _has_lost_machine(self._memberships[node.name])}
+        self._gone = {node.name for node in self._members if has_lost_machine(self._memberships[node.name])}
         self._gone |= deployed.replaced_nodes
         self._replaced: set[str] = set()
         self._is_serial = any(map(self._is_deleted_first, self._members))
@@ -311,12 +311,6 @@ def _changes_only_labels(step: pulumi.ResourceHookArgs) -> bool:
 def _frozen_by(node: Node) -> str:
     """Return the key with which a node's machine must stay as it is, if it has one."""
     return "hold" if node.hold else "retire" if node.retire else ""
-
-
-def _has_lost_machine(membership: StateResource) -> bool:
-    """A refresh that finds a machine deleted also removes the dependencies on it."""
-    urn = membership.input(MACHINE_URN)
-    return bool(urn) and not membership.replace_with and urn not in membership.dependencies
 
 
 def _machine_turn(membership: Mapping[str, Any]) -> AbstractContextManager[None]:

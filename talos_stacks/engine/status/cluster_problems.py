@@ -21,7 +21,7 @@ def find_problems(stack: StackFile) -> tuple[str, ...]:
 
 
 async def _observe(context: ClusterContext, desired: DesiredState) -> tuple[str, ...]:
-    observed = await observe_cluster(desired.topology, context.credentials, {})
+    observed = await observe_cluster(context, desired.topology, {})
     problems = tuple(rollout_blockers(desired, observed))
     if problems or is_skipped():
         return problems

@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
@@ -10,6 +10,8 @@ from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos import Code, Credentials, CredentialsError, TalosError, address_map
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import tokens
+from talos_stacks.engine.cluster.context import ClusterContext
+from talos_stacks.engine.cluster.total_loss import describe_total_loss
 from talos_stacks.engine.ports import port_forwards
 from talos_stacks.lifecycle.health import cluster, etcd_maintenance
 from talos_stacks.lifecycle.health.cluster import NodeReport
@@ -111,6 +113,10 @@ class ClusterObservation:
     unfinished_removals: tuple[KubernetesNode, ...] = ()
     """The kubeadm Nodes that an update has begun to remove."""
     open_records: tuple[OpenRecord, ...] = ()
+    other_nodes: tuple[KubernetesNode, ...] = ()
+    """The Nodes that belong to no node of the stack file."""
+    total_loss: str = ""
+    """The problem and its repair, if no control plane node has etcd data anymore."""
 
     @property
     def is_unreachable(self) -> bool:
@@ -126,16 +132,18 @@ class NoKubeconfig:
 
 
 async def observe_cluster(
+    context: ClusterContext,
     topology: Topology,
-    credentials: Credentials,
     secrets: Mapping[str, str],
     resources: StateIndex | None = None,
     changed: ChangedNodes = NONE_CHANGED,
 ) -> ClusterObservation:
     """Query the cluster once. ``secrets`` has the cloud's credentials. Raises CredentialsError.
 
-    With the decrypted ``resources`` of the state, the gateway and Proxmox VE are queried too.
+    ``topology`` also has the nodes that have yet to retire. With the decrypted ``resources`` of the state, the gateway
+    and Proxmox VE are queried too.
     """
+    credentials = context.credentials
     slots = asyncio.Semaphore(_CONCURRENCY)
     async with _STATUS_PROBE.client_pool(credentials) as client_pool:
 
@@ -171,6 +179,7 @@ async def observe_cluster(
     )
     silent = [name for name, report in reports.items() if report.unknown and not report.maintenance]
     observed = replace(observed, offline_hosts=tuple(await query_offline_hosts(resources or StateIndex(), silent)))
+    observed = replace(observed, total_loss=await describe_total_loss(context, etcd.etcd))
     if isinstance(kubernetes, NoKubeconfig):
         return replace(observed, kubernetes_error=kubernetes.reason, unchecked=kubernetes)
     if isinstance(kubernetes, str):
@@ -180,9 +189,17 @@ async def observe_cluster(
     records = replace(OpenRecords.of((*topology.nodes, *topology.retiring), listed), rollouts=rollouts).due_in(
         topology, changed
     )
-    observed = replace(observed, open_records=tuple(records))
+    observed = replace(observed, open_records=tuple(records), other_nodes=_other_nodes(topology, listed))
     takeovers = await _query_takeovers(topology, reports, credentials, resources)
     return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
+
+
+def _other_nodes(topology: Topology, listed: Sequence[KubernetesNode]) -> tuple[KubernetesNode, ...]:
+    addresses = {node.name: str(node.address) for node in topology.nodes}
+    own = {found.name for found in nodes.match(addresses, listed).values()}
+    for old in topology.migration.kubeadm.nodes if topology.migration else ():
+        own.update(found.name for found in listed if found.is_at(str(old.address), old.name))
+    return tuple(found for found in listed if found.name not in own)
 
 
 async def _query_takeovers(

@@ -114,7 +114,7 @@ class Status:
             "certificates": {name: _format_date(expiry) for name, expiry in expiries.items()},
         }
         unfinished = {record.node for record in observed.open_records if not record.is_held}
-        pending = tuple(_pending_changes(desired, observed))
+        pending = () if observed.total_loss else tuple(_pending_changes(desired, observed))
         findings = (
             *_file_findings(desired),
             *_program_findings(desired, pending),
@@ -127,6 +127,7 @@ class Status:
             *_record_findings(topology, observed, lambda: desired.state is not None and is_updating()),
             *_removal_findings(observed, lambda: desired.state is not None and is_updating()),
             *_cluster_findings(topology, observed, unfinished),
+            *_other_node_findings(desired, observed),
             *_expiry_findings(expiries),
         )
         notes = (_unchecked_note(topology, observed),) if observed.unchecked and observed.unchecked.denied else ()
@@ -143,6 +144,7 @@ class Status:
                 *(str(record) for record in combine_per_node(observed.open_records) if record.is_held),
                 *_secure_boot_notes(observed),
                 *_renewal_notes(observed),
+                *_other_node_notes(desired, observed),
                 *observed.takeovers,
                 *observed.stale_vms.notes,
                 *support.notes,
@@ -379,6 +381,9 @@ _CONFIG_PROBLEMS = {
 
 
 def _cluster_findings(topology: Topology, observed: ClusterObservation, ignored: Collection[str] = ()) -> Iterator[str]:
+    if observed.total_loss:
+        yield f"etcd: {observed.total_loss}"
+        return
     if not topology.migration and all(observed.machines[node.name].maintenance for node in topology.controlplanes):
         return  # there is no etcd and no Kubernetes to report on
     etcd = observed.etcd.etcd
@@ -421,6 +426,26 @@ def _kubernetes_findings(topology: Topology, observed: ClusterObservation, ignor
                 f"{node.name}: no cloud controller manager has initialized its Node, so it runs no workload; see"
                 f" {NOT_USABLE}"
             )
+
+
+def _other_nodes(desired: DesiredState, observed: ClusterObservation, *, is_reporting: bool) -> list[str]:
+    """A node that is only in the state has a finding of its own."""
+    names = (node.name for node in observed.other_nodes if node.is_reporting == is_reporting)
+    return [name for name in names if name not in desired.unlisted_nodes]
+
+
+def _other_node_findings(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+    for name in _other_nodes(desired, observed, is_reporting=False):
+        yield (
+            f"the Node {name} belongs to no node of this stack, and its kubelet is silent, which stops the rolling"
+            f" update of a DaemonSet; if its machine is gone, run `kubectl delete node {name}`"
+        )
+
+
+def _other_node_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+    """A working Node from elsewhere, such as an autoscaler's, is no problem of the cluster."""
+    if names := _other_nodes(desired, observed, is_reporting=True):
+        yield f"Nodes that belong to no node of this stack, and that `up` leaves alone: {', '.join(names)}"
 
 
 def _expiry_findings(expiries: Mapping[str, datetime]) -> Iterator[str]:

@@ -8,6 +8,7 @@ from typing import Any
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.inputs import UNKNOWN, check_inputs, wire
 from talos_stacks.lifecycle.node.spec import LOAD_BALANCER_DELAY, NodeTask
+from talos_stacks.state import StateResource
 from talos_stacks.state.resource import MACHINE
 
 REMOVED = "removed"
@@ -94,3 +95,9 @@ def replacement_reasons(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> 
 def has_moved(state: Mapping[str, Any], inputs: Mapping[str, Any]) -> bool:
     """Return whether the new address belongs to the same machine. The program moves it before this update."""
     return bool(inputs.get(_MOVED_FROM)) and inputs.get("address") != state.get("address")
+
+
+def has_lost_machine(membership: StateResource) -> bool:
+    """Return whether a refresh has found the program's own machine deleted, and so removed the dependencies on it."""
+    urn = membership.input(MACHINE_URN)
+    return bool(urn) and not membership.replace_with and urn not in membership.dependencies

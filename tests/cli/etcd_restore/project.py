@@ -9,9 +9,11 @@ from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.health.etcd import DATA
+from talos_stacks.lifecycle.inspection.effects import Inspection
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.content import Member
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile, encrypt
@@ -85,9 +87,12 @@ class Project:
         Path("talosconfig").write_text(talosconfig(CLUSTER_NAME, secrets().os.crt, client_certificate(secrets().os)))
         return "--talosconfig=talosconfig"
 
-    def run(self, *options, stack="demo", source=SNAPSHOT):
+    def command(self, *arguments, stack="demo"):
         Path(f"Pulumi.{stack}.yaml").write_text(json.dumps({"config": {CLUSTER_KEY: self.stack}}))
-        return self._run("etcd", "restore", str(source), "--stack", stack, *options)
+        return self._run(*arguments, "--stack", stack)
+
+    def run(self, *options, stack="demo", source=SNAPSHOT):
+        return self.command("etcd", "restore", str(source), *options, stack=stack)
 
     def restore(self, *options):
         """Assert that the command succeeds with --yes, and return its output."""
@@ -150,6 +155,11 @@ def enter_project(memory, run, tmp_path, monkeypatch):
     monkeypatch.setattr("sys.stdin", io.StringIO())
     monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: project.state)
     monkeypatch.setattr("talos_stacks.engine.stack_state.read_if_available", lambda _: project.state)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.from_resources", lambda *_: project.state)
+    monkeypatch.setattr("talos_stacks.engine.backend.decrypted_resources", lambda _: ())
+    monkeypatch.setattr("talos_stacks.engine.backend.is_updating", lambda _: False)
+    # The machines in memory have no hardware for `status` to inspect.
+    monkeypatch.setattr("talos_stacks.engine.status.collect.inspect_node", AsyncMock(return_value=Inspection({}, {})))
     monkeypatch.setattr("talos_stacks.engine.cluster.outages.find_tool", lambda _: tmp_path / "pulumi")
     monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
     monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.LEADERLESS_SECONDS", 0.0)

@@ -7,6 +7,7 @@ from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, st
 from talos_stacks.cli.options import Options, load_context
 from talos_stacks.core.console.terminal import colorize, format_table, print_json, print_lines, print_result
 from talos_stacks.engine.cluster.context import ClusterContext, run_async
+from talos_stacks.engine.cluster.total_loss import describe_total_loss
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE
@@ -34,7 +35,8 @@ exit codes:
 def run(options: Options) -> int:
     context = load_context(options, READ_ONLY)
     overview = run_async(lambda: _inspect(context))
-    problems = list(_find_problems(overview))
+    loss = run_async(lambda: describe_total_loss(context, overview.etcd))
+    problems = [loss] if loss else list(_find_problems(overview))
     rows = _rows(overview)
     if options.output == "json":
         print_json({"stack": context.stack.name, "members": rows, "findings": problems})

@@ -50,10 +50,12 @@ code. In JSON, `talosSupport` is active, ended or probably-ended (docs/reference
 A node with unfinished work has one finding, which ends with the next command (docs/how-to/failed-update.md).
 JSON also has that work under `unfinished`.
 
-A note also names each manifest that Argo CD, Flux or Helm has taken over.
+A note also names each manifest that Argo CD, Flux or Helm has taken over, and each Node that belongs to no node
+of the stack. Such a Node is a finding if its kubelet is silent.
 
 If etcd runs but no member has a leader, the summary reads "etcd has lost quorum" (`quorum` is false in
 JSON). A finding names the control planes to bring back, and the command to restore etcd if they are lost.
+If all control planes have lost their etcd data, a finding has the command to restore the newest snapshot.
 
 --all prints one row for each stack instead; docs/how-to/many-clusters.md#see-them-all describes its columns.
 A stack that cannot be read or reached gets a row with the reason, and the exit code is then 1.

@@ -11,7 +11,6 @@ from typing import Any
 from talos_stacks.cli.options import Options
 from talos_stacks.cli.output.diagram import build_diagram
 from talos_stacks.cli.output.html_report import Page, html
-from talos_stacks.clients.talos import Credentials
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.terminal import (
     colorize,
@@ -24,7 +23,7 @@ from talos_stacks.core.console.terminal import (
 )
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend
-from talos_stacks.engine.cluster.context import run_async
+from talos_stacks.engine.cluster.context import ClusterContext, run_async
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.status.collect import observe_cluster
 from talos_stacks.engine.status.desired import DesiredState, load_desired
@@ -74,7 +73,7 @@ def show(
     With a ``pause`` in seconds, it repeats until it is interrupted.
     """
     with load_desired(stack, source) as (context, desired):
-        return run_async(lambda: _poll_and_print(options, desired, stack, context.credentials, pause))
+        return run_async(lambda: _poll_and_print(options, desired, stack, context, pause))
 
 
 def clear_screen(options: Options) -> None:
@@ -84,11 +83,11 @@ def clear_screen(options: Options) -> None:
 
 
 async def _poll_and_print(
-    options: Options, desired: DesiredState, stack: StackFile, credentials: Credentials, pause: float | None
+    options: Options, desired: DesiredState, stack: StackFile, context: ClusterContext, pause: float | None
 ) -> int:
     changed = (desired.state or DeployedState()).unproven
     while True:
-        observed = await observe_cluster(desired.topology, credentials, desired.secrets, desired.resources, changed)
+        observed = await observe_cluster(context, desired.topology, desired.secrets, desired.resources, changed)
         status = Status.of(stack.name, desired, observed, lambda: backend.is_updating(stack))
         if pause is not None:
             clear_screen(options)

@@ -83,9 +83,7 @@ def _read_row(export: Export, stack: StackFile) -> Row:
         return _not_deployed(export.error)
     try:
         with load_desired(stack, export.result) as (context, desired):
-            observed = run_async(
-                lambda: observe_cluster(desired.topology, context.credentials, desired.secrets, desired.resources)
-            )
+            observed = run_async(lambda: observe_cluster(context, desired.topology, desired.secrets, desired.resources))
     except NotDeployedError:
         recover = f"talos-stacks recover --stack {stack.name} --talosconfig FILE"
         return _not_deployed(f"if its cluster already runs, the state was lost: rebuild it with `{recover}`")

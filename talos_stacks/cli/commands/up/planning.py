@@ -39,6 +39,7 @@ from talos_stacks.engine.updates import reaching_nodes_before_update, reaching_r
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.update_records import has_unfinished_update, needs_nodes_for_preview, needs_refresh
 
 _FRESH_MINUTES = 10
@@ -246,7 +247,8 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
     if request.saved_plan:  # Its preview has not queried the nodes, so nobody has approved a step for drift.
         environment[CONFIRMED_DRIFT] = ""
     # Only a refresh records that a node was reset.
-    if request.refresh or needs_refresh(state) or os.environ.get(RECONFIGURE):
+    may_be_restored = _has_reset_control_plane(state) and not request.saved_plan
+    if request.refresh or needs_refresh(state) or os.environ.get(RECONFIGURE) or may_be_restored:
         flags.append("--refresh")
     _explain_refresh(state)
     plan = PlannedUpdate(
@@ -263,6 +265,12 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
         return _without_preview(plan)
     with plan.open_ports():
         return _preview(plan, state)
+
+
+def _has_reset_control_plane(state: StateIndex) -> bool:
+    """`etcd restore` configures such a node without Pulumi. Unless a refresh sees that, the update erases it again."""
+    deployed = DeployedState.of(state)
+    return any(deployed.member_roles[name] == "controlplane" for name in deployed.reset_nodes)
 
 
 def _preview(plan: PlannedUpdate, state: StateIndex) -> PlannedUpdate:
