@@ -10,28 +10,16 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from tests.compatibility.releases import (
-    FORMAT_1,
-    FORMAT_2,
-    FORMAT_3,
-    FORMAT_4,
-    FORMAT_5,
-    FORMAT_6,
-    FORMAT_7,
-    FORMAT_8,
-    FORMAT_9,
-    FORMAT_10,
-    unpack,
-)
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_6, FORMAT_10, since, unpack
 
 pytestmark = pytest.mark.slow
 
 EXAMPLES = ("homelab", "lab", "openstack", "prod", "staging", "takeover")
 STACKS = [
     *((FORMAT_1, stack) for stack in ("homelab", "lab", "prod")),
-    *product((FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10), EXAMPLES),
-    *product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10), ("racks",)),
-    *product((FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10), ("hosts",)),
+    *product((FORMAT_2, *since(FORMAT_3)), EXAMPLES),
+    *product(since(FORMAT_4), ("racks",)),
+    *product(since(FORMAT_6), ("hosts",)),
 ]
 
 
@@ -66,7 +54,7 @@ def test_machine_configs_are_unchanged(release, stack, tmp_path):
     assert_renders_released_configs(unpack(release, tmp_path) / "project", stack)
 
 
-@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10])
+@pytest.mark.parametrize("release", since(FORMAT_6))
 def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_update(release, tmp_path):
     project = unpack(release, tmp_path) / "new"
     assert_renders_released_configs(project, "mine")
@@ -75,7 +63,7 @@ def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_up
     assert_renders_released_configs(project, "mine")
 
 
-@pytest.mark.parametrize("release", [FORMAT_6, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10])
+@pytest.mark.parametrize("release", since(FORMAT_6))
 def test_update_leaves_no_call_of_a_removed_command(release, tmp_path, capsys):
     project = unpack(release, tmp_path) / "new"
     shutil.copytree(project / "pipelines/github", project / ".github/workflows")

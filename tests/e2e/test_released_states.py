@@ -21,7 +21,9 @@ from tests.compatibility.releases import (
     FORMAT_8,
     FORMAT_9,
     FORMAT_10,
+    FORMAT_11,
     RELEASES,
+    since,
     unpack,
 )
 from tests.e2e.support.rehearsal import Rehearsal, first_json, kind_and_name
@@ -97,7 +99,7 @@ def test_up_on_a_running_cluster_disrupts_no_node(release, open_stack):
     lab, state = open_stack(release, "lab")
     lab.command(sys.executable, "-m", "tests.e2e.support.restore_machines", str(state))
     eventually(lambda: len(lab.journal("kubelet-joined")) >= 5, within=120, what="a Node for each machine")
-    if release in RELEASES[RELEASES.index(FORMAT_3) :]:
+    if release in since(FORMAT_3):
         assert preview(lab) == []
     else:
         assert [step["urn"] for step in changing_steps(lab) if not is_bookkeeping(step)] == []
@@ -138,10 +140,10 @@ def test_format_3_previews_without_changes(stack, open_stack):
         exhaustive(FORMAT_5, "homelab"),
         (FORMAT_6, "hosts"),
         (FORMAT_7, "hosts"),
-        *(exhaustive(*case) for case in product((FORMAT_8, FORMAT_9), ("hosts", "openstack", "staging"))),
-        (FORMAT_10, "hosts"),
-        (FORMAT_10, "staging"),
-        exhaustive(FORMAT_10, "openstack"),
+        *(exhaustive(*case) for case in product((FORMAT_8, FORMAT_9, FORMAT_10), ("hosts", "openstack", "staging"))),
+        (FORMAT_11, "hosts"),
+        (FORMAT_11, "staging"),
+        exhaustive(FORMAT_11, "openstack"),
         *(exhaustive(*case) for case in product((FORMAT_4, FORMAT_5, FORMAT_6, FORMAT_7), ("openstack", "staging"))),
     ],
 )
@@ -151,7 +153,7 @@ def test_later_formats_preview_without_changes(release, stack, open_stack):
 
 
 @pytest.mark.parametrize(
-    "release", [FORMAT_5, FORMAT_6, *map(exhaustive, (FORMAT_4, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10))]
+    "release", [FORMAT_5, FORMAT_6, *map(exhaustive, (FORMAT_4, FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10, FORMAT_11))]
 )
 def test_health_checks_bmcs_and_a_raised_contract_preview_without_changes(release, open_stack):
     lab, _ = open_stack(release, "racks")
