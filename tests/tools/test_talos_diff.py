@@ -290,7 +290,7 @@ def test_changes_that_do_not_concern_us_are_left_out(talos, report):
     talos.edit(f"{MACHINED}pkg/controllers/kitchen/fill.go", "spill", "pour")
     talos.edit(f"{MACHINED}pkg/system/services/fridge.go", "ice", "snow")
     talos.edit(CONSTANTS, "attic", "cellar")
-    talos.git("mv", "pkg/machinery/config/merge/x.go", "pkg/machinery/config/merge/y.go")
+    talos.git("mv", KETTLE, KETTLE.replace("kettle", "boiler"))
     talos.release("v2.2.0")
     assert report("v2.2.0") == []
 
@@ -350,7 +350,7 @@ def test_old_release_is_the_newest_supported_one_and_a_missing_tag_is_named(talo
 
 def test_report_names_files_that_exist_and_every_hand_written_table():
     source = "".join(path.read_text() for path in (ROOT / "tools/talos_diff").glob("*.py"))
-    named = set(re.findall(r'"((?:clients|machineconfig|machinery|simulator|topology)/[\w/.]*)"', source))
+    named = set(re.findall(r'"((?:clients|lifecycle|machineconfig|machinery|simulator|topology)/[\w/.]*)"', source))
     assert [name for name in named if not (ROOT / "talos_stacks" / name).exists()] == []
     assert set(HAND_WRITTEN_TABLES) <= named
 

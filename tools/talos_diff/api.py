@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from tools.component_arguments.go_source import strip_comments
 from tools.talos_diff.go import read_declarations
-from tools.talos_diff.report import Fact
+from tools.talos_diff.report import Code, Fact
 from tools.talos_diff.repository import Tree
 from tools.talos_diff.usage import Usage
 
@@ -92,4 +92,4 @@ def _read_handlers(tree: Tree, usage: Usage, rpc: str, signature: str) -> Iterat
         if f") {method}(" in text and header.search(text):
             for name, code in read_declarations(text).items():
                 if name.endswith(f".{method}") and header.search(code):
-                    yield Fact(f"RPC {rpc}", f"handler in {path.removeprefix(_SERVERS)}", code, ours, path)
+                    yield Code(f"RPC {rpc}", f"handler in {path.removeprefix(_SERVERS)}", code, ours, path)

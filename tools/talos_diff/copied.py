@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from tools.talos_diff.go import read_behavior
-from tools.talos_diff.report import Fact
+from tools.talos_diff.report import Code, Fact
 from tools.talos_diff.repository import Tree
 from tools.talos_diff.usage import Usage
 
@@ -24,6 +24,8 @@ COPIED = {
         "simulator/machine/sequences.py",
         "machineconfig/impact.py",
     ),
+    f"{_MACHINED}system/service_runner.go": ("simulator/machine/services/status.py",),
+    "internal/pkg/containers/image/pull.go": ("lifecycle/health/pulling.py", "simulator/machine/pulls.py"),
     f"{_MACHINED}controllers/k8s/control_plane_final.go": ("machinery/arguments.py",),
     f"{_MACHINED}controllers/runtime/kernel_param_defaults.go": (_VERSION_CHANGES,),
     "pkg/kernel/kspp/*.go": (_VERSION_CHANGES,),
@@ -44,4 +46,4 @@ def read_copied(tree: Tree, _: Usage) -> Iterator[Fact]:
                 lines = (line.strip() for line in text.splitlines())
                 parts = {line: "" for line in lines if line and not line.startswith("#")}
             for name, code in parts.items():
-                yield Fact(path, name, code, ours, path)
+                yield Code(path, name, code, ours, path)

@@ -64,4 +64,9 @@ def read_structs(text: str) -> dict[str, list[Field]]:
 def _field(comment: str, name: str, type_name: str, tag_text: str) -> Field:
     tags = dict(_TAG.findall(tag_text))
     key = tags.get("yaml", "").partition(",")[0]
-    return Field(name=key or name or type_name, type=type_name, tags=tags, is_deprecated="Deprecated:" in comment)
+    return Field(
+        name=key or name or type_name.rpartition(".")[2],
+        type=type_name,
+        tags=tags,
+        is_deprecated="Deprecated:" in comment,
+    )

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from tools.talos_diff.go import Field, read_behavior, read_declarations, read_structs, read_values
-from tools.talos_diff.report import Fact
+from tools.talos_diff.report import Code, Fact
 from tools.talos_diff.repository import Tree
 from tools.talos_diff.usage import Usage
 
@@ -20,8 +20,8 @@ _METHODS = {
 }
 """The methods that have a port of their own. All other code that is read validates."""
 _VALIDATION = re.compile(r"\.\w*(Validate|Conflict)")
-_UNPORTED = re.compile(r"\w+\.[A-Z]|New|init$|\w*[eE]xample")
-"""Accessors, constructors and the examples for Talos's manual."""
+_UNPORTED = re.compile(r"\w+\.[A-Z]|New|init$|\w+Kind$|\w*[eE]xample")
+"""Accessors, constructors, the registration of a kind, and the examples for Talos's manual."""
 
 
 def read_documents(tree: Tree, usage: Usage) -> Iterator[Fact]:
@@ -34,20 +34,20 @@ def read_documents(tree: Tree, usage: Usage) -> Iterator[Fact]:
         checks = [file for kind in kinds for file in usage.files_with(kind) if file.startswith(_CHECKS)]
         for struct, fields in read_structs(text).items():
             for field in fields:
-                yield from _field_facts(subject, struct.removesuffix("V1Alpha1"), field)
+                yield from _field_facts(subject, struct.removesuffix("V1Alpha1"), field, path)
         for name, code in read_behavior(text).items():
             port = [file for methods, file in _METHODS.items() if re.search(rf"\.({methods})", name)]
             if port or _VALIDATION.search(name) or not _UNPORTED.match(name):
-                yield Fact(subject, name.replace("V1Alpha1", ""), code, port or checks or [_CHECKS], path)
+                yield Code(subject, name.replace("V1Alpha1", ""), code, port or checks or [_CHECKS], path)
 
 
-def _field_facts(subject: str, struct: str, field: Field) -> Iterator[Fact]:
+def _field_facts(subject: str, struct: str, field: Field, path: str) -> Iterator[Fact]:
     name = f"{struct}.{field.name}"
-    yield Fact(subject, name, field.type, ["machineconfig/impact_table.py"])
+    yield Fact(subject, name, field.type, ["machineconfig/impact_table.py"], path)
     if field.is_deprecated:
-        yield Fact(subject, f"deprecation of {name}", "", ["machinery/moved_fields.py"])
+        yield Fact(subject, f"deprecation of {name}", "", ["machinery/moved_fields.py"], path)
     if rule := field.tags.get("merge"):
-        yield Fact(subject, f"merge rule of {name}", rule, [_MERGE])
+        yield Fact(subject, f"merge rule of {name}", rule, [_MERGE], path)
 
 
 def read_contract_predicates(tree: Tree, _: Usage) -> Iterator[Fact]:

@@ -20,16 +20,20 @@ class Fact:
     ours: Sequence[str]
     """Our files to look at if it changes. Without any, the change is left out."""
     source: str = ""
-    """The file in Talos, if the value is code. The report then names the file, and leaves out the value."""
+    """The Go file in Talos, if the name is unique in its package. A move within the package is then no change."""
+
+
+class Code(Fact):
+    """A fact whose value is too long to print, such as the body of a function."""
 
 
 def compare(old: Iterable[Fact], new: Iterable[Fact], commits: Mapping[str, Sequence[str]]) -> Iterator[str]:
     """Yield the lines for the differences. ``commits`` has the subjects of the commits to each file."""
     before, after = _by_subject(old), _by_subject(new)
-    kept_code = _code_of(before) & _code_of(after)
+    kept = _declared_in(before) & _declared_in(after)
     for subject in sorted(before.keys() | after.keys()):
         was, now = before.get(subject, {}), after.get(subject, {})
-        names = [name for name in was | now if _differs(was.get(name), now.get(name), kept_code)]
+        names = [name for name in was | now if _differs(was.get(name), now.get(name), kept)]
         concerned = [fact for name in names for fact in (was.get(name), now.get(name)) if fact and fact.ours]
         facts = list({fact.name: now.get(fact.name, fact) for fact in concerned}.values())
         ours = [path for fact in concerned for path in fact.ours]
@@ -55,27 +59,26 @@ def _by_subject(facts: Iterable[Fact]) -> dict[str, dict[str, Fact]]:
     return subjects
 
 
-def _code_of(subjects: Mapping[str, Mapping[str, Fact]]) -> set[tuple[str, str, str]]:
+def _declared_in(subjects: Mapping[str, Mapping[str, Fact]]) -> set[tuple[str, str, str]]:
     return {_in_package(fact) for facts in subjects.values() for fact in facts.values() if fact.source}
 
 
 def _in_package(fact: Fact) -> tuple[str, str, str]:
-    """Identify code by its Go package, so that a move to another file is no change."""
     return dirname(fact.source), fact.name, fact.value
 
 
-def _differs(old: Fact | None, new: Fact | None, kept_code: set[tuple[str, str, str]]) -> bool:
+def _differs(old: Fact | None, new: Fact | None, kept: set[tuple[str, str, str]]) -> bool:
     if old and new:
         return old.value != new.value
-    return not any(_in_package(fact) in kept_code for fact in (old, new) if fact)
+    return not any(_in_package(fact) in kept for fact in (old, new) if fact)
 
 
 def _describe(facts: Sequence[Fact], was: Mapping[str, Fact], now: Mapping[str, Fact]) -> str:
     values: list[str] = []
     code: list[str] = []
     for fact in facts:
-        parts = code if fact.source else values
-        has_value = bool(fact.value) and not fact.source
+        parts = code if isinstance(fact, Code) else values
+        has_value = bool(fact.value) and not isinstance(fact, Code)
         if fact.name not in now:
             parts.append(f"-{fact.name}")
         elif fact.name not in was:
@@ -88,6 +91,8 @@ def _describe(facts: Sequence[Fact], was: Mapping[str, Fact], now: Mapping[str, 
 
 
 def _explain(facts: Sequence[Fact], commits: Mapping[str, Sequence[str]]) -> Iterator[str]:
-    subjects = dict.fromkeys(subject for fact in facts if fact.source for subject in commits.get(fact.source, ()))
+    subjects = dict.fromkeys(
+        subject for fact in facts if isinstance(fact, Code) for subject in commits.get(fact.source, ())
+    )
     if 0 < len(subjects) <= _MOST_COMMITS:
         yield f"      {'; '.join(subjects)}"

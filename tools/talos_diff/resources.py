@@ -7,7 +7,7 @@ from posixpath import basename, dirname
 
 from tools.talos_diff.api import parse_protos
 from tools.talos_diff.go import Field, read_behavior, read_structs, read_values
-from tools.talos_diff.report import Fact
+from tools.talos_diff.report import Code, Fact
 from tools.talos_diff.repository import Tree
 from tools.talos_diff.usage import Usage
 
@@ -95,7 +95,7 @@ def read_controllers(tree: Tree, usage: Usage) -> Iterator[Fact]:
         written = (resources.get((_package_of(alias, text), name)) for alias, name in outputs)
         if ours := [file for resource in written if resource for file in usage.readers_of(resource.type)]:
             for name, code in read_behavior(text).items():
-                yield Fact(path.removeprefix(_CONTROLLERS), name, code, ours, path)
+                yield Code(path.removeprefix(_CONTROLLERS), name, code, ours, path)
 
 
 def _package_of(alias: str, text: str) -> str:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import PurePosixPath
 
 from tools.talos_diff.go import read_behavior
-from tools.talos_diff.report import Fact
+from tools.talos_diff.report import Code, Fact
 from tools.talos_diff.repository import Tree
 from tools.talos_diff.usage import Usage
 
@@ -21,7 +21,7 @@ def read_services(tree: Tree, usage: Usage) -> Iterator[Fact]:
         if observers := usage.observers_of(service):
             ours = [*observers, _SIMULATOR]
             for name, code in read_behavior(text).items():
-                yield Fact(f"service {service}", name, code, ours, path)
+                yield Code(f"service {service}", name, code, ours, path)
             creation = re.compile(rf"\bservices\.{service}\{{", re.IGNORECASE)
             for loader, source in tree.files(f"{_MACHINED}*.go").items():
                 if "services." in source and creation.search(source):
