@@ -2,11 +2,13 @@
 
 import re
 import subprocess
+from pathlib import Path
 
 import pytest
 
+from talos_stacks.machinery import kubelet
 from talos_stacks.machinery.component_arguments import FLAG, GATE, PLUGIN, table_of
-from talos_stacks.machinery.releases.compatibility import ETCD, SUPPORT
+from talos_stacks.machinery.releases.compatibility import ETCD, KUBEADM_ETCD, NEWEST_KUBERNETES, SUPPORT
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools.kubernetes import find_release
 
@@ -26,6 +28,12 @@ def test_tables_reach_the_newest_supported_versions():
     newest = max(support.kubernetes_to for support in SUPPORT.values())
     assert list(table_of("kubelet", FLAG).releases) == [Contract(1, minor) for minor in range(29, newest.minor + 1)]
     assert set(table_of("etcd", FLAG).releases) == set(ETCD.values())
+
+
+def test_hand_written_tables_reach_the_newest_supported_kubernetes():
+    """Compare them with KubeletConfiguration in k8s.io/kubelet, and with kubeadm's DefaultEtcdVersion."""
+    assert f" to 1.{NEWEST_KUBERNETES.minor}." in Path(kubelet.__file__).read_text()
+    assert NEWEST_KUBERNETES in KUBEADM_ETCD
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
