@@ -19,8 +19,11 @@ from talos_stacks.lifecycle.rollout.changes import early_config
 from talos_stacks.lifecycle.rollout.health import GetCredentials
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, UpdateFacts
 from talos_stacks.lifecycle.updates.pending import PendingChanges, deployed_node, desired_node, plan_changes
+from talos_stacks.machineconfig.disk_settings import volume_settings
 from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.value_changes import is_revert_requested
+from talos_stacks.machinery.releases.talos_features import grows_volumes_live
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import KubeadmNode, Node, Topology
@@ -121,6 +124,22 @@ class Planner:
         return PendingChanges(self._topology, self._state, lambda node: configs[node.name])
 
 
+def nodes_that_reboot_to_grow(
+    topology: Topology, state: DeployedState, growing: Mapping[str, Collection[str]]
+) -> list[str]:
+    """Return the nodes on which one of the ``growing`` volumes fills its larger disk only at a boot."""
+
+    def grows_live(name: str) -> bool:
+        installed = state.releases.get(name)
+        versions = (parse_tag(installed.version) if installed else None, topology.talos_of(topology.node(name)))
+        if not all(version and grows_volumes_live(version) for version in versions):
+            return False
+        volumes = volume_settings(state.nodes[name].configuration)
+        return not any(volume.key_types for volume in volumes if volume.id in growing[name])
+
+    return [name for name in growing if not grows_live(name)]
+
+
 def log_progress(line: str) -> None:
     """Send an operation's progress line to Pulumi, as a warning if it has that prefix."""
     progress.route(line, info=log_info, warn=pulumi.log.warn)
@@ -148,7 +167,7 @@ class RolloutContext:
     held: frozenset[str] = frozenset()
     """The nodes that nothing may change. ``topology`` lacks them, unless they are its only control planes."""
     growing: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
-    """The volumes that need a reboot to fill a larger disk, by node. Each has the bytes of that disk."""
+    """The volumes that are to fill a larger disk, by node. Each has the bytes of that disk."""
     security_groups: ReadSecurityGroups | None = None
     recorded: RecordedMachines | None = None
 

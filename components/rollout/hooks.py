@@ -33,7 +33,15 @@ from ..relay.trust import NodeTrust
 from ..runtime.messages import as_run_error
 from ..runtime.unknown import await_known
 from .config_apply import ConfigHooks
-from .context import NodeRegistry, Planner, ReadSecurityGroups, RolloutContext, RolloutPart, log_progress
+from .context import (
+    NodeRegistry,
+    Planner,
+    ReadSecurityGroups,
+    RolloutContext,
+    RolloutPart,
+    log_progress,
+    nodes_that_reboot_to_grow,
+)
 from .gates import Gates
 from .hook_pairs import HookPairs
 from .machine_change import MachineHooks, PowerBehavior
@@ -154,7 +162,8 @@ class Rollout:
         self._wait_options = wait_options = WaitOptions(timeout=topology.rollout.timeout, report=log_progress)
         self.registry = NodeRegistry()
         self.growing = growing = growing or {}
-        self.planner = Planner(topology, state, self.registry, replaced, growing)
+        self.rebooting_to_grow = nodes_that_reboot_to_grow(topology, state, growing)
+        self.planner = Planner(topology, state, self.registry, replaced, self.rebooting_to_grow)
         # A held control plane counts for quorum as a leaving one does, and no gate waits for its health.
         exempt = [*leaving, *(node for node in topology.controlplanes if node not in changing.nodes)]
         is_half_created = state.memberships and not state.is_bootstrapped

@@ -19,7 +19,7 @@ from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.topology import Node
 
 from ..runtime.messages import as_run_error
-from .context import wait_for_steps, warn_of_deviation
+from .context import nodes_that_reboot_to_grow, wait_for_steps, warn_of_deviation
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
 
@@ -57,12 +57,13 @@ class MachineHooks(NodeHooks):
         self._power = power
         self._blank_machines = blank_machines(self._topology, self._state.configured)
         self._growing = self._context.growing
+        self._rebooting = nodes_that_reboot_to_grow(self._topology, self._state, self._growing)
         self._updated: set[str] = set()
         self._started: list[Node] = []  # the stopped control planes that change without a slot
         self._grown = {name: Once(partial(self._grow_without_update, name)) for name in self._growing}
 
     async def grow_volumes(self, node: Node) -> None:
-        """Reboot a node for disks that are resources of their own, or that an interrupted update has resized."""
+        """Grow a node's volumes on disks that are resources of their own, or that an interrupted update has resized."""
         if node.name in self._grown and not is_partial_update(pulumi.get_stack()):
             await self._grown[node.name]()
 
@@ -124,7 +125,7 @@ class MachineHooks(NodeHooks):
             self._started.append(node)
             return NodeOperation(node, StepKind.MACHINE, action, needs_slot=False, is_powered_off=True)
         operation = NodeOperation(node, StepKind.MACHINE, action, follow_up=self._continue_drain, locks_quorum=True)
-        takes_down = self._power.powers_off(args) or node.name in self._growing
+        takes_down = self._power.powers_off(args) or node.name in self._rebooting
         machines = {name: machine.resources for name, machine in self._registry.machines.items()}
         await self._schedule(operation, lambda name: machines.get(name, ()), takes_down=takes_down)
         operation.change = replace(operation.change, is_exclusive=self._power.rewires(args))
@@ -170,7 +171,13 @@ class MachineHooks(NodeHooks):
                 await self.grow_volumes(control_plane)
         operation = NodeOperation(node, StepKind.MACHINE, follow_up=self._continue_drain)
         with as_run_error(NotReady, OperationError, RolloutStopped):
-            if await self._wait_for_response(node) or not await (await self._growth(operation)).needs_reboot():
+            if await self._wait_for_response(node):
+                return
+            growth = await self._growth(operation)
+            if name not in self._rebooting:
+                await growth.verify()
+                return
+            if not await growth.needs_reboot():
                 return
             await self._schedule(operation, lambda peer: [self._registry.memberships.get(peer)], takes_down=True)
             await self._pairs.begin(operation)
@@ -234,7 +241,7 @@ class MachineHooks(NodeHooks):
             await self._pairs.shared_drain.run(operation)
         if operation.node.name in self._growing:
             growth = await self._growth(operation)
-            if await growth.needs_reboot():
+            if operation.node.name in self._rebooting and await growth.needs_reboot():
                 operation.may_be_cordoned = True
                 operation.note_outage(await growth.reboot())
             await growth.verify()

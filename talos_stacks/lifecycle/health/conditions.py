@@ -145,7 +145,7 @@ async def _responds(client_pool: ClientPool, machine: Addressable) -> Unmet | No
 
 async def _installed(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     try:
-        return await installation.unfinished_installation(await client_pool.client(machine))
+        return await installation.unfinished_installation(await client_pool.client(machine), machine.name)
     except TalosError as error:
         if error.code not in NO_RESPONSE:
             raise

@@ -69,6 +69,16 @@ def disk_faults(
             yield from (replace(fault, blocks=False) if creates_disks else fault for fault in layout.provision(volume))
 
 
+def used_disk_faults(config: Configuration, hardware: Hardware) -> Iterator[Fault]:
+    """Report an install disk that belongs to an active RAID array or logical volume of an earlier system."""
+    selector = None if hardware.system_disk else install_disk(config)
+    for disk in (select_disks(selector.expression, hardware.disks) if selector else None) or ():
+        if users := [other for other in hardware.disks if disk.dev_path.removeprefix("/dev/") in other.secondary_disks]:
+            problem = f"{disk.dev_path} is in use by {_names(users)}, so the installer would reject it"
+            hint = "select another disk, or, if its data is not needed, wipe it from a rescue system and boot again"
+            yield Fault(INSTALL_DISK, problem, hint, "an unused disk")
+
+
 def format_size(size: int) -> str:
     """Return a number of bytes in GiB."""
     return f"{max(size, 0) / (1 << 30):.1f} GiB"
@@ -209,7 +219,7 @@ def find_room(
 
     Source: Talos v1.14, controllers/block/internal/volumes/grow.go. Talos grows a partition only when it first locates
     it in a boot, and only into the free space right behind it. It opens an encrypted volume and grows the file system
-    next.
+    next. Newer releases also grow an unencrypted one when the size of its disk changes.
     """
     disk = next((content for content in contents if content.dev_path == status.parent_location), None)
     if disk is None or status.phase != status.READY or not status.size:

@@ -44,7 +44,7 @@ async def probe_volumes(running: RunningNode) -> AsyncIterator[Fault]:
         for fault in _volume_faults(volume, status) if status is not None else ():
             yield fault
         if status is not None and (room := find_room(volume, status, contents)) and room.can_grow:
-            hint = f"Talos grows a volume only at boot, so run `talos-stacks reboot {running.node.name}`"
+            hint = f"Talos grows it at the next boot, so run `talos-stacks reboot {running.node.name}`"
             yield Fault(f"volume {volume.id}", str(room), hint, "its disk's size", blocks=False)
         if status is None and not volume.is_system:
             yield Fault(f"volume {volume.id}", "has no VolumeStatus", _VOLUME_HINT, repr(volume))

@@ -6,13 +6,20 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.hardware import MBR, Hardware, is_drive, is_physical, read_hardware, read_security_state
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.inspection.disks import INSTALL_DISK, disk_faults, erased_disks, format_size
+from talos_stacks.lifecycle.inspection.disks import (
+    INSTALL_DISK,
+    disk_faults,
+    erased_disks,
+    format_size,
+    used_disk_faults,
+)
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
 from talos_stacks.lifecycle.inspection.links import carrier_faults, port_faults
 from talos_stacks.machineconfig.checks.waivers import NODE_FAULT
 from talos_stacks.machineconfig.disk_settings import install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machinery import Configuration, parse_configuration
+from talos_stacks.machinery.releases.talos_features import rejects_used_install_disk
 from talos_stacks.topology import Node, Topology
 
 DISK_DATA = "data on installDisk"
@@ -164,6 +171,8 @@ async def check_fit(
     def faults_of(text: str) -> Iterator[Fault]:
         parsed = parse_configuration(text, lenient=True)
         yield from disk_faults(parsed, hardware, is_new=not applied, reinstalls=reinstalls)
+        if rejects_used_install_disk(topology.talos_of(node)):
+            yield from used_disk_faults(parsed, hardware)
         for path in erased_disks(parsed, hardware, reinstalls=reinstalls):
             if fault := data_fault(hardware, path, node.name, replaces_system=replaces_system, rejoins=rejoins):
                 yield fault

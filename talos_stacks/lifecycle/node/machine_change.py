@@ -145,7 +145,10 @@ class VolumeGrowth:
                     seen = f"the disk of volume {name} still has {room.disk_size / 2**30:.0f} GiB"
                     return Unmet(seen, _RESIZE_HINT, _WAITING_FOR, final_after=_RESIZE_SECONDS)
                 if until_grown and room.can_grow:
-                    hint = f"see `talosctl -n {self._task.machine.address} logs controller-runtime`"
+                    hint = (
+                        f"see `talosctl -n {self._task.machine.address} logs controller-runtime`; Talos tries again at"
+                        f" boot, so run `talos-stacks reboot {self._task.machine.name}`"
+                    )
                     return Unmet(f"volume {name} {room}", hint, _WAITING_FOR, final_after=_RESIZE_SECONDS)
             return rooms
 

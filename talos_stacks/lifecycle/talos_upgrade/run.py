@@ -13,7 +13,7 @@ from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.conditions import READY, in_maintenance
-from talos_stacks.lifecycle.health.installation import reconfigure_hint
+from talos_stacks.lifecycle.health.installation import diskless_tpm_volume, reconfigure_hint
 from talos_stacks.lifecycle.health.polling import (
     FAST_BACKOFF,
     NODE_PROBE,
@@ -37,7 +37,7 @@ from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.lifecycle.talos_upgrade.steps import UpgradeObservation, UpgradeStep, is_ready, is_staged, next_step
 from talos_stacks.machinery.releases.compatibility import upgrade_path_error
-from talos_stacks.machinery.releases.talos_features import has_lifecycle_service
+from talos_stacks.machinery.releases.talos_features import has_lifecycle_service, waits_for_tpm_lock
 from talos_stacks.machinery.releases.versions import parse_tag
 
 _READY_BACKOFF = replace(FAST_BACKOFF, longest=0.1)
@@ -269,6 +269,7 @@ class _Upgrade:
     async def _install(self, observed: UpgradeObservation) -> None:
         """Install only after the quorum check and the drain, because any power failure would boot the new version."""
         self._check_path(observed)
+        await self._check_volumes()
         if self._release.staged:
             self._report(progress.notice(self._machine, _NOT_STAGED))
         client = await self._client()
@@ -338,6 +339,7 @@ class _Upgrade:
     async def _legacy_upgrade(self, observed: UpgradeObservation) -> None:
         """Use the legacy Upgrade call, which installs and reboots. Its response guarantees neither."""
         self._check_path(observed)
+        await self._check_volumes()
         staged = is_staged(self._release, observed)
         if observed.marker is None:  # otherwise an interrupted run has pulled, and the node may be about to reboot
             await self._pull(await self._client())  # the call pulls too, but only after the Node is drained
@@ -411,6 +413,16 @@ class _Upgrade:
             " dmesg` starts at the current boot; fix it and run `up` again. If the installer had no space left:"
             f" {_BOOT_PARTITION_HINT}"
         )
+
+    async def _check_volumes(self) -> None:
+        """Raise OperationError if the new version would never start the kubelet."""
+        target = parse_tag(self._release.version)
+        if target and waits_for_tpm_lock(target) and (volume := await diskless_tpm_volume(await self._client())):
+            raise OperationError(
+                f"{label(self._machine)}: not upgraded, because volume {volume} has a TPM key and finds no disk, and"
+                f" Talos {target} starts the kubelet only when such a volume is ready; attach its disk, or correct or"
+                " remove the volume in an update before the upgrade"
+            )
 
     def _check_path(self, observed: UpgradeObservation) -> None:
         if problem := upgrade_path_error(observed.version, self._release.version):

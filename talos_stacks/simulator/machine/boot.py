@@ -1,5 +1,6 @@
 """The boot sequence of a configured machine, and the installer that writes Talos to its disk."""
 
+import asyncio
 from collections import Counter
 from collections.abc import Callable
 
@@ -19,6 +20,8 @@ from talos_stacks.simulator.machine.services import status
 Log = Callable[[str], None]
 ENVIRONMENT, IO, INSTALL = 4, 6, 7
 """Exit codes of the installer versions that distinguish between failures."""
+_TASK_FAILED = 'task "upgrade" failed'
+"""How Talos reports an installer that has started and failed (internal/pkg/install/install.go)."""
 
 INTERVAL = 900.0
 """Simulated seconds between two sweeps."""
@@ -83,34 +86,49 @@ async def install(session: BootSession) -> None:
 
 
 async def _install_unattended(session: BootSession) -> None:
-    """Wait for a disk and retry without a limit (Talos v1.14.0-rc.1, controllers/runtime/unattended_install.go)."""
+    """Wait for a disk and retry without a limit (controllers/runtime/unattended_install.go)."""
     recorded = ""
+    runs_once = releases.release(session.entry.version) >= releases.ONE_INSTALLATION
     while True:
         status = Status(phase=Status.PENDING, error="no disk matched the selector")
         if disk := partitions.install_disk(session.settings, session.hardware):
             session.install_status = Status(phase=Status.INSTALLING)
-            error = await _run_installer(session, disk)
+            if error := await _pull_installer(session):
+                error = f"failed to run installer: {error}"
+            elif error := await _write_installation(session, disk):
+                _log_error(session.kernel_log.write, error)  # The status has only the exit code.
+                error = f"failed to run installer: {_TASK_FAILED}: exit code {INSTALL}"
             status = Status(phase=Status.FAILED if error else Status.WAITING_FOR_REBOOT, error=error)
         session.install_status = status
         if not status.error:
             return
         if status.error != recorded:
             session.record(JournalEvent.INSTALL_FAILED, why=(recorded := status.error))
+        if runs_once and _TASK_FAILED in status.error:
+            await asyncio.Event().wait()  # until the session ends
         await session.clock.sleep(settings.INSTALL_RETRY)
 
 
 async def _run_installer(session: BootSession, disk: Disk | None) -> str:
     """Return the error, or an empty string."""
-    machine = session.machine
-    image = session.settings.installer
     if not disk:
         await session.clock.sleep(settings.INSTALL)
         return f"lstat {section(session.settings.machine.get('install')).get('disk')}: no such file or directory"
+    return await _pull_installer(session) or await _write_installation(session, disk)
+
+
+async def _pull_installer(session: BootSession) -> str:
+    image = session.settings.installer
     session.kernel_log.write(f'[talos] pulling "{image}"')
     try:
         await pulls.pull_with_retries(session, image)
     except pulls.PullError as error:
         return str(error)
+    return ""
+
+
+async def _write_installation(session: BootSession, disk: Disk) -> str:
+    machine, image = session.machine, session.settings.installer
     await session.clock.sleep(settings.INSTALL)
     if disk.readonly or disk.cdrom:
         return f"open {disk.name}: read-only file system"
@@ -189,6 +207,7 @@ async def _install_staged(session: BootSession, image: str) -> None:
 async def _start_services(session: BootSession) -> None:
     session.running = True
     session.record(JournalEvent.RUNNING, hostname=session.hostname, role=session.settings.role)
+    await session.clock.wait_until(lambda: not session.volumes.holds_tpm_lock)
     await session.clock.sleep(settings.CRI)
     session.cri = True
     session.spawn(ImageCollector(session).run())

@@ -1,5 +1,7 @@
 """Behavior that differs between Talos releases, by minor version. Covers Talos 1.10 to 1.15."""
 
+import re
+
 LIFECYCLE_SERVICE = 13
 """First minor version with LifecycleService and ImageService."""
 ONE_API = 13
@@ -34,6 +36,14 @@ MANAGED_ETCD = 15
 """First minor version whose controllers start and restart etcd, and report its membership (controllers/etcd)."""
 INVENTORY = 13
 """First minor version that keeps an inventory of the Kubernetes objects it created, and never recreates them."""
+LIVE_GROWTH = 15
+"""First minor version that grows a ready, unencrypted volume when its disk grows (GrowLive in volumes/grow.go)."""
+SENSITIVE_PODS = 15
+"""First minor version that shows static pods, their configs and manifests only to os:admin, unless asked to redact."""
+ONE_INSTALLATION = (14, 8)
+"""First release that does not run a failed installer again in the same boot (runtime/unattended_install.go)."""
+TPM_LOCK = (14, 9)
+"""First release whose CRI waits for every volume with a TPM key (controllers/hardware/pcr_status.go)."""
 # An installer accepts hosts up to _BEHIND minor versions older than itself, and less than _AHEAD newer.
 _BEHIND, _AHEAD = 2, 2
 
@@ -42,6 +52,12 @@ def minor(version: str) -> int:
     """Return the minor version of a tag such as ``v1.13.9``, or 0 if it has none."""
     parts = version.lstrip("v").split(".")
     return int(parts[1]) if len(parts) > 1 and parts[1].isdigit() else 0
+
+
+def release(version: str) -> tuple[int, int]:
+    """Return the minor and the patch version of a tag. A missing one is 0."""
+    patch = re.match(r"v?\d+\.\d+\.(\d+)", version)
+    return minor(version), int(patch[1]) if patch else 0
 
 
 def can_upgrade(host: str, target: str) -> bool:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec as Status
 from talos_stacks.simulator.journal import JournalEvent
-from talos_stacks.simulator.machine import settings
+from talos_stacks.simulator.machine import releases, settings
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.hardware import DATA_DISKS, Disk
 from talos_stacks.simulator.machine.machine_state import MachineState
@@ -36,10 +36,16 @@ def _locate(volume: Volume, machine: MachineState) -> Partition | None:
     if volume.type == DISK:
         return _whole_disk(volume, machine)
     partition = partitions.find(volume.id)
-    if partition and volume.grow and partition is partitions.on(partition.disk)[-1]:
+    if partition:
+        _grow(volume, partition, machine)
+    return partition
+
+
+def _grow(volume: Volume, partition: Partition, machine: MachineState) -> None:
+    partitions = machine.partitions
+    if volume.grow and partition is partitions.on(partition.disk)[-1]:
         disk = next(disk for disk in machine.hardware.disks if disk.name == partition.disk)
         partition.size = max(partition.size, volume.size_in(partition.size + partitions.free_space(disk)))
-    return partition
 
 
 def _create(volume: Volume, machine: MachineState) -> Partition:
@@ -98,18 +104,27 @@ def _rejection(volume: Volume, disk: Disk, partitions: Partitions) -> str:
 
 
 class VolumeManager:
-    """Provisions volumes and retries those that fail. A ready volume stays as it is until the next boot."""
+    """Provisions volumes and retries those that fail. Until the next boot, a ready volume at most grows."""
 
     def __init__(self, session: BootContext) -> None:
         self._session = session
         self._volumes: list[Volume] = []
         self._task: asyncio.Task[None] | None = None
+        self._disk_sizes: dict[str, int] = {}
         self.statuses: dict[str, Status] = {}
 
     @property
     def can_boot(self) -> bool:
-        """Whether the system volumes are ready. Nothing waits for a user volume."""
+        """Whether the system volumes are ready. The boot sequence waits for no user volume."""
         return all(self._is_ready(volume) for volume in self._volumes if volume.is_system)
+
+    @property
+    def holds_tpm_lock(self) -> bool:
+        """Whether a volume with a TPM key keeps the container runtime from starting."""
+        if releases.release(self._session.entry.version) < releases.TPM_LOCK:
+            return False
+        statuses = (self.statuses.get(volume.id) for volume in self._volumes if "tpm" in volume.keys)
+        return any(status is None or status.phase not in (Status.READY, Status.MISSING) for status in statuses)
 
     def reconcile(self) -> None:
         """React to a new configuration or new disks. A new user volume has no status at first."""
@@ -117,11 +132,26 @@ class VolumeManager:
             return
         self._volumes = volumes(self._session.settings, self._session.entry.version)
         self.statuses = {volume.id: self.statuses[volume.id] for volume in self._volumes if volume.id in self.statuses}
+        self._grow_with_disks()
         self._advance(volume for volume in self._volumes if volume.is_system)
         if self._task:
             self._task.cancel()
         if self._session.configured:
             self._task = self._session.spawn(self._run())
+
+    def _grow_with_disks(self) -> None:
+        """Grow the ready partitions on each disk whose size has changed. A higher limit alone waits for a boot."""
+        machine = self._session.machine
+        sizes = {disk.name: disk.size for disk in machine.hardware.disks}
+        resized = {name for name, size in sizes.items() if self._disk_sizes.get(name, size) != size}
+        self._disk_sizes = sizes
+        if releases.minor(self._session.entry.version) < releases.LIVE_GROWTH:
+            return
+        for volume in filter(self._is_ready, self._volumes):
+            partition = machine.partitions.find(volume.id)
+            if partition and partition.disk in resized and not volume.keys:
+                _grow(volume, partition, machine)
+                self.statuses[volume.id].size = partition.size
 
     async def _run(self) -> None:
         delay = settings.VOLUME

@@ -1,6 +1,7 @@
 """The hooks around a platform's change of a machine."""
 
 import asyncio
+from dataclasses import replace
 from functools import partial
 from unittest.mock import AsyncMock, Mock
 
@@ -14,7 +15,8 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
-from tests.components.rollout.memory_stack import HEALTH_CHECKS
+from tests.components.rollout.memory_stack import HEALTH_CHECKS, config_of
+from tests.documents import document
 from tests.memory_cluster.storage import Ceph
 
 SHUTDOWN = ["cordon w1", "Shutdown w1", "update w1", "uncordon w1"]
@@ -233,6 +235,41 @@ async def test_volume_that_does_not_grow_fails_the_update(stack):
     with pytest.raises(pulumi.RunError, match="EPHEMERAL"):
         await stack.grow_volumes("w1")
     assert stack.steps == REBOOT
+
+
+def run_talos_1_15(stack, *patches):
+    stack.state.releases.update({name: it._replace(version="v1.15.0") for name, it in stack.state.releases.items()})
+    stack.state.nodes["w1"] = replace(stack.state.nodes["w1"], text=config_of("worker", *patches))
+    stack.start_update(version="v1.15.0", **LIVE)
+
+
+@pytest.mark.parametrize("step", ["change_machine", "grow_volumes"])
+async def test_volume_that_talos_grows_live_is_awaited_without_a_drain(stack, step):
+    memory = stack.deploy()
+    stack.resize_disk("w1", grows=False)
+    run_talos_1_15(stack)
+    assert stack.rollout.rebooting_to_grow == []
+    volume = memory["w1"].resources["VolumeStatuses"]["EPHEMERAL"]
+    asyncio.get_running_loop().call_later(1, setattr, volume, "size", 2 * volume.size)
+    await getattr(stack, step)("w1")
+    assert volume.size == 20 << 30 and stack.steps == (["update w1"] if step == "change_machine" else [])
+
+
+async def test_volume_that_does_not_grow_live_names_the_reboot(stack):
+    stack.deploy()
+    stack.resize_disk("w1")
+    run_talos_1_15(stack)
+    with pytest.raises(pulumi.RunError, match=r"EPHEMERAL.*`talos-stacks reboot w1`"):
+        await stack.grow_volumes("w1")
+    assert stack.steps == []
+
+
+async def test_encrypted_volume_still_grows_with_a_reboot(stack):
+    stack.deploy()
+    stack.resize_disk("w1")
+    encryption = {"provider": "luks2", "keys": [{"slot": 0, "nodeID": {}}]}
+    run_talos_1_15(stack, document("VolumeConfig", name="EPHEMERAL", encryption=encryption))
+    assert stack.rollout.rebooting_to_grow == ["w1"]
 
 
 async def test_reboot_for_a_volume_stays_in_the_drain_of_the_update(stack):

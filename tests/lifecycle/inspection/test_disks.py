@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.clients.talos.gen.resources_pb2 import DiscoveredVolumeSpec as Content
-from talos_stacks.lifecycle.inspection.disks import disk_faults
+from talos_stacks.clients.talos.hardware import Disk
+from talos_stacks.lifecycle.inspection.disks import disk_faults, used_disk_faults
 from tests.documents import document
 from tests.lifecycle.inspection.support import BY_PATH, GIB, SCSI, config, hardware, problems
 from tests.simulator.machine.devices import volume
@@ -44,6 +45,16 @@ def test_install_disk_of_a_document_is_checked_until_talos_is_installed():
     assert_fault(disk_faults(wrong, hardware(), is_new=False), "no writable disk")
     assert_fault(disk_faults(wrong, hardware("/dev/vda"), is_new=False), "")
     assert_fault(disk_faults(wrong, replace(hardware(), disks=()), is_new=True), "")
+
+
+@pytest.mark.parametrize(
+    ("members", "installed_on", "expected"),
+    [(["vda", "sda"], "", "/dev/vda is in use by /dev/md127"), (["sda"], "", ""), (["vda"], "/dev/md127", "")],
+)
+def test_install_disk_must_not_belong_to_an_active_array(members, installed_on, expected):
+    machine = hardware(installed_on)
+    array = Disk(dev_path="/dev/md127", size=GIB, secondary_disks=members)
+    assert_fault(used_disk_faults(config(install=SYSTEM), replace(machine, disks=(*machine.disks, array))), expected)
 
 
 def test_installation_on_another_disk_is_rejected_at_the_join():

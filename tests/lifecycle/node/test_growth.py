@@ -19,6 +19,7 @@ from tests.components.rollout.support import lab_topology
 from tests.documents import document
 from tests.simulator.machine.devices import configure, restart, volume_status
 from tests.simulator.machine.lab import running
+from tests.versions import CONTRACT_1_14, CONTRACT_1_15
 
 pytestmark = pytest.mark.slow
 
@@ -26,10 +27,11 @@ PROVISIONING = {"diskSelector": {"match": "disk.serial == 'D'"}, "minSize": "1Gi
 
 
 @pytest.fixture
-async def lab(tmp_path, monkeypatch):
+async def lab(request, tmp_path, monkeypatch):
     """The machine a, with the volume on a disk of 10 GiB, and an empty disk of 5 GiB."""
     monkeypatch.setattr(machine_change, "_RESIZE_SECONDS", 0)
     async for lab in running(tmp_path):
+        lab.use(getattr(request, "param", CONTRACT_1_14))
         disks = [{}, {"name": "/dev/sdb", "serial": "D", "size": 10 * GIB}, {"name": "/dev/sdc", "size": 5 * GIB}]
         machine = await lab.in_maintenance("a", 11, platform="nocloud", disks=disks)
         await configure(lab, machine, document("UserVolumeConfig", name="own", provisioning=PROVISIONING))
@@ -88,3 +90,10 @@ async def test_larger_disk_without_the_volume_needs_no_reboot(lab):
     resize(lab, 10, 8)
     assert not await new_growth(lab, 10, 8).needs_reboot()
     await new_growth(lab, 10, 8).verify()
+
+
+@pytest.mark.parametrize("lab", [CONTRACT_1_15], indirect=True)
+async def test_talos_1_15_fills_a_larger_disk_without_a_reboot(lab):
+    resize(lab, 20, 5)
+    await new_growth(lab, 20, 5).verify()
+    assert await unused_room(lab) == []

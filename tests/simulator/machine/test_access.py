@@ -10,6 +10,7 @@ from talos_stacks.machinery.clients import issue_identity
 from talos_stacks.simulator.machine.machine import SimulatedMachine
 from tests.simulator.machine.lab import Lab
 from tests.simulator.machine.support import start_machine
+from tests.versions import CONTRACT_1_14, CONTRACT_1_15
 
 pytestmark = pytest.mark.slow
 
@@ -25,6 +26,17 @@ async def test_reader_can_read_version_but_not_reboot(lab: Lab) -> None:
         assert (await reader.version()).tag.startswith("v1.")
         with pytest.raises(TalosError) as error:
             await reader.reboot()
+        assert error.value.code is Code.PERMISSION_DENIED
+
+
+async def test_reader_can_read_manifests_only_before_talos_1_15(lab: Lab) -> None:
+    lab.use(CONTRACT_1_14)
+    async with client(lab, await start_machine(lab, "a", 11), "os:reader") as reader:
+        await reader.manifests()
+    lab.use(CONTRACT_1_15)
+    async with client(lab, await start_machine(lab, "b", 12), "os:reader") as reader:
+        with pytest.raises(TalosError) as error:
+            await reader.manifests()
         assert error.value.code is Code.PERMISSION_DENIED
 
 

@@ -11,17 +11,18 @@ from talos_stacks.clients.talos.gen import resources_pb2 as specs
 from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.api.dispatch import Call, RpcHandler
 from talos_stacks.simulator.machine.apid import ADMIN
-from talos_stacks.simulator.machine.resources.base import Item, ResourceType, singular
+from talos_stacks.simulator.machine.resources.base import Item, ResourceContext, ResourceType, singular
 from talos_stacks.simulator.machine.resources.machine import RESOURCE_TYPES
 
 _POLL = 0.2  # real seconds between two polls of a watch
 _DEFINITIONS = "ResourceDefinitions.meta.cosi.dev"
 
 
-def _definitions(_: object) -> Iterator[Item]:
+def _definitions(session: ResourceContext) -> Iterator[Item]:
     for kind in (*RESOURCE_TYPES, _META):
+        is_sensitive = kind.is_sensitive_in(releases.minor(session.entry.version))
         short = kind.type.partition(".")[0]
-        sensitivity = "sensitive" if kind.sensitive else "non-sensitive"
+        sensitivity = "sensitive" if is_sensitive else "non-sensitive"
         names = sorted({*kind.names, *kind.aliases, kind.type.lower()})
         spec = specs.ResourceDefinitionSpec(
             resource_type=kind.type,
@@ -32,7 +33,7 @@ def _definitions(_: object) -> Iterator[Item]:
             print_columns=[
                 specs.ResourceDefinitionSpec.PrintColumn(name=name, json_path=path) for name, path in kind.columns
             ],
-            sensitivity=int(kind.sensitive),  # type: ignore[arg-type]
+            sensitivity=int(is_sensitive),  # type: ignore[arg-type]
         )
         yaml_spec = {
             "type": kind.type,
@@ -40,7 +41,7 @@ def _definitions(_: object) -> Iterator[Item]:
             "aliases": names,
             "defaultNamespace": kind.namespace,
             "printColumns": [{"name": name, "jsonPath": path} for name, path in kind.columns],
-            "sensitivity": sensitivity if kind.sensitive else "",
+            "sensitivity": sensitivity if is_sensitive else "",
         }
         yield Item(kind.type.lower(), spec.SerializeToString(), json.dumps(yaml_spec))
 
@@ -108,7 +109,7 @@ def _resources(call: Call) -> Iterator[cosi_pb2.Resource]:
     kind = _BY_TYPE.get(call.request.type)
     if kind is None or kind.since > releases.minor(call.session.entry.version):
         raise GRPCError(Status.PERMISSION_DENIED, f'resource type "{call.request.type}" is not supported')
-    if kind.sensitive and ADMIN not in call.roles:
+    if kind.is_sensitive_in(releases.minor(call.session.entry.version)) and ADMIN not in call.roles:
         raise GRPCError(Status.PERMISSION_DENIED, "not authorized")
     if call.request.namespace != kind.namespace:
         return

@@ -54,6 +54,7 @@ class ResourceType:
     Attributes:
         items: Yields the current resources of this type.
         sensitive: Whether reading requires os:admin.
+        sensitive_since: The first Talos minor version in which that holds.
         since: The first Talos minor version that has this type.
         columns: The table columns, as name and JSONPath into the YAML spec.
     """
@@ -65,6 +66,10 @@ class ResourceType:
     sensitive: bool = False
     since: int = 0
     columns: tuple[tuple[str, str], ...] = ()
+    sensitive_since: int = 0
+
+    def is_sensitive_in(self, minor: int) -> bool:
+        return self.sensitive and minor >= self.sensitive_since
 
     @property
     def names(self) -> tuple[str, ...]:

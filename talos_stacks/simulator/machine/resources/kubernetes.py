@@ -7,6 +7,7 @@ read are real; a digest of the other settings makes its version change when they
 import hashlib
 import json
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any
 
 from google.protobuf.json_format import MessageToJson, ParseDict
@@ -233,20 +234,27 @@ def _control_plane_kind(name: str, items: _Items, *, sensitive: bool = False, si
     return ResourceType(f"{name}.kubernetes.talos.dev", "controlplane", (), items, sensitive=sensitive, since=since)
 
 
+def _later_sensitive(kind: ResourceType) -> ResourceType:
+    return kind if kind.sensitive else replace(kind, sensitive=True, sensitive_since=releases.SENSITIVE_PODS)
+
+
 COMPONENTS = {
-    app: _control_plane_kind(name, _component(app), sensitive=app == API_SERVER) for app, name in _TYPES.items()
+    app: _later_sensitive(_control_plane_kind(name, _component(app), sensitive=app == API_SERVER))
+    for app, name in _TYPES.items()
 }
 CONFIG_FILES = (
-    _control_plane_kind("AdmissionControlConfigs", _config_file("admission-control", "admissionControl")),
+    _later_sensitive(
+        _control_plane_kind("AdmissionControlConfigs", _config_file("admission-control", "admissionControl"))
+    ),
     _control_plane_kind("AuditPolicyConfigs", _config_file("audit-policy", "auditPolicy"), sensitive=True),
     _control_plane_kind("AuthorizationConfigs", _config_file("authorization", "authorizationConfig"), sensitive=True),
     _control_plane_kind("AuthenticationConfigs", _authentication_config, sensitive=True, since=releases.FINAL_CONFIGS),
 )
 ROOT_SECRETS = ResourceType("KubernetesRootSecrets.secrets.talos.dev", "secrets", (), _root_secrets, sensitive=True)
 ISSUED_SECRETS = ResourceType("KubernetesSecrets.secrets.talos.dev", "secrets", (), _issued_secrets, sensitive=True)
-RENDERED_PODS = ResourceType("StaticPods.kubernetes.talos.dev", "k8s", (), _static_pods)
-MANIFESTS = _control_plane_kind("Manifests", _manifests)
-EXTRA_MANIFESTS = _control_plane_kind("ExtraManifestsConfigs", _extra_manifests_config)
+RENDERED_PODS = _later_sensitive(ResourceType("StaticPods.kubernetes.talos.dev", "k8s", (), _static_pods))
+MANIFESTS = _later_sensitive(_control_plane_kind("Manifests", _manifests))
+EXTRA_MANIFESTS = _later_sensitive(_control_plane_kind("ExtraManifestsConfigs", _extra_manifests_config))
 KUBELET_INPUTS = (
     ResourceType("KubeletConfigs.kubernetes.talos.dev", "k8s", (), _kubelet_config, sensitive=True),
     ResourceType("KubeletSpecs.kubernetes.talos.dev", "k8s", (), _kubelet_spec, sensitive=True),
@@ -264,5 +272,5 @@ KUBERNETES: tuple[ResourceType, ...] = (
     MANIFESTS,
     EXTRA_MANIFESTS,
     _control_plane_kind("ManifestStatuses", _manifest_status),
-    _control_plane_kind("BootstrapManifestsConfigs", _bootstrap_manifests_config),
+    _later_sensitive(_control_plane_kind("BootstrapManifestsConfigs", _bootstrap_manifests_config)),
 )
