@@ -74,7 +74,7 @@ test: setup $(if $(TESTS),wheels) ## run the quick tests, or any others: make te
 test-integration: setup protoc $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
 	@$(PYTEST) $(JUNIT) $(or $(TESTS),--tier integration)
 
-SLOW_TOOLS = $(if $(TESTS),tools talhelper wheels,protoc $(TEST_TOOLS)) kubernetes
+SLOW_TOOLS = $(if $(TESTS),tools talhelper wheels,protoc $(TEST_TOOLS)) tested-kubernetes default-kubernetes
 .PHONY: test-exhaustive
 test-exhaustive: setup $(SLOW_TOOLS) ## run all tests but the searches, or all tests of a path: make test-exhaustive [TESTS=tests/chaos REPORT=chaos]
 	@$(PYTEST) $(JUNIT) $(ALL_BUT_SEARCHES) $(if $(TESTS),--tier search $(TESTS))
@@ -84,7 +84,7 @@ test-search: setup $(SLOW_TOOLS) ## run the campaigns and kill sweeps, before a 
 	@$(PYTEST) $(JUNIT) --tier search $(TESTS)
 
 .PHONY: test-shard
-test-shard: setup protoc $(TEST_TOOLS) kubernetes ## run one fixed group of the files of test-exhaustive, by default the first: make test-shard SHARD=3
+test-shard: setup protoc $(TEST_TOOLS) default-kubernetes ## run one fixed group of the files of test-exhaustive, by default the first: make test-shard SHARD=3
 	@$(PYTEST) --junit-xml out/$(or $(REPORT),$@)-$(or $(SHARD),1).xml $(ALL_BUT_SEARCHES) --group $(or $(SHARD),1)
 
 PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,fresh_clone plans saved_plans released_states rotate_ca cancellation))
@@ -187,6 +187,11 @@ kubernetes: setup ## find the Kubernetes control planes for LAB_KUBERNETES=real 
 .PHONY: tested-kubernetes
 tested-kubernetes: setup
 	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.33 v1.34
+
+# Only the slow tests run a new cluster's version, which .ci/install does not provide.
+.PHONY: default-kubernetes
+default-kubernetes: setup
+	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.36
 
 .PHONY: talos-diff
 talos-diff: setup ## report what a Talos release changes for this project: make talos-diff TALOS=../talos TAG=v1.16.0 [SINCE=v1.15.0] [EXTENSIONS=../extensions] [OVERLAYS=../overlays]
