@@ -55,14 +55,20 @@ def check_two_member_moves(change: StackChange) -> Iterator[Finding]:
         yield Finding.at((*topology.place_of(move.node), "address"), move.new.address, message, hint)
 
 
-def check_reboots(topology: Topology, state: DeployedState, names: Collection[str], cause: str) -> Iterator[Finding]:
-    """Reject the reboots of the named nodes. ``cause`` is what needs them, such as "the new machine config"."""
+def check_reboots(
+    topology: Topology, state: DeployedState, names: Collection[str], cause: str, action: str = "reboot"
+) -> Iterator[Finding]:
+    """Reject the reboots of the named nodes, or another ``action`` that stops their etcd members.
+
+    ``cause`` is what needs it, such as "the new machine config".
+    """
     nodes = [node for node in rebootable_members(topology, state) if node.name in names]
     hint = _describe_two_updates(topology, state)
     if len(nodes) == 2 and not state.begun.is_unfinished:  # If the first reboot repairs etcd, the second one stops it.
         hint = _ADD_THIRD
     if nodes and hint and not is_partial_update(pulumi.get_stack()):
-        yield Finding.at(("nodes",), NOTHING, f"{node_list(nodes)} must reboot for {cause}, but {_PROBLEM}", hint)
+        problem = _PROBLEM if action == "reboot" else "etcd loses quorum when one of 2 members stops"
+        yield Finding.at(("nodes",), NOTHING, f"{node_list(nodes)} must {action} for {cause}, but {problem}", hint)
 
 
 def rebootable_members(topology: Topology, state: DeployedState) -> list[Node]:

@@ -84,10 +84,16 @@ class ConfigHooks(NodeHooks):
         return await has_config(NodeRef.of(node), expected, await self._credentials())
 
     async def _prepare_apply(self, operation: NodeOperation) -> None:
-        """Reboot into the config if needed, move the VIP away, and try a network change."""
+        """Reboot into the config if needed, move the VIP away, guard a restart of etcd, and try a network change."""
+        from talos_stacks.lifecycle.node.etcd_restart import guarding_etcd_restart
+
         node = operation.node
         await self._reboot_if_needed(operation, has_cluster=True)
         if node.is_controlplane and not operation.is_joining and self._topology.rollout.apply_mode != "staged":
+            guard = guarding_etcd_restart(
+                self._outage(node), operation.config, await self._credentials(), self._wait_options
+            )
+            await operation.provider_step.enter_async_context(guard)
             await self._hand_off_vip(node, operation.config)
         await self._gates.network.try_change(node, operation.config)
 

@@ -121,7 +121,9 @@ class HookPairs(RolloutPart):
         if self._topology.migration:
             return NodeChange(soaked_as)
         nodes = await self.planner.changing_nodes() if step else None
-        return NodeChange(soaked_as, wait_until_done, nodes, takes_down=bool(step and step.reboots))
+        return NodeChange(
+            soaked_as, wait_until_done, nodes, takes_down=bool(step and (step.reboots or step.restarts_etcd))
+        )
 
 
 def start_heartbeat(operation: NodeOperation) -> None:

@@ -15,6 +15,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, label
 from talos_stacks.lifecycle.node.config_change import ConfigChange
 from talos_stacks.lifecycle.node.config_trial import MARK, running_early_config, unstage
+from talos_stacks.lifecycle.node.etcd_restart import guarding_etcd_restart
 from talos_stacks.lifecycle.node.reboot import NodeReboot
 from talos_stacks.lifecycle.node.spec import Outage, PriorState
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
@@ -104,7 +105,11 @@ class SharedDrain(RolloutPart):
     async def _correct_config(self, operation: NodeOperation) -> None:
         node = operation.node
         await self._reboot_into(node, operation.config, self._outage(node))
-        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+        credentials = await self._credentials()
+        async with (
+            guarding_etcd_restart(self._outage(node), operation.config, credentials, self._wait_options),
+            self._wait_options.client_pool(credentials) as client_pool,
+        ):
             await (await client_pool.client(node)).apply(MARK + operation.config, mode=ApplyMode.NO_REBOOT)
 
     async def _would_change(self, node: Node, config: str) -> bool:

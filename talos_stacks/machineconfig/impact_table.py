@@ -1,4 +1,4 @@
-"""The impact of a change of each setting on a running node. Covers Talos 1.10 to 1.14.
+"""The impact of a change of each setting on a running node. Covers Talos 1.10 to 1.15.
 
 A setting is listed once, by its identity (``ConfigPath.setting``), so a document has the impact of the field that it
 replaces. A setting that is not listed has an unknown impact, and a test fails if Talos's schema has one.
@@ -11,7 +11,11 @@ from enum import Enum
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
 from talos_stacks.machinery.fields import MAPPINGS_BY_KIND
-from talos_stacks.machinery.releases.talos_features import never_reboots_to_apply, registers_worker_taints
+from talos_stacks.machinery.releases.talos_features import (
+    never_reboots_to_apply,
+    registers_worker_taints,
+    restarts_etcd_to_apply,
+)
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.structure import DOCUMENTS
 
@@ -23,6 +27,7 @@ class Impact(Enum):
     MANIFESTS = "applied to Kubernetes after the control plane nodes"
     LIVE = "takes effect immediately"
     SERVICE = "a service restarts"
+    ETCD_RESTART = "etcd restarts"
     UNKNOWN = "its effect is unknown"
     STAGED = "takes effect when you reboot the node"
     REBOOT = "needs a reboot"
@@ -34,9 +39,11 @@ class Impact(Enum):
     @property
     def may_restart(self) -> bool:
         """Whether a service or a static pod, such as the API server, may restart while the node stays up."""
-        return self in (Impact.SERVICE, Impact.IDENTITY, Impact.UNKNOWN)
+        return self in (Impact.SERVICE, Impact.ETCD_RESTART, Impact.IDENTITY, Impact.UNKNOWN)
 
 
+ETCD_SETTINGS = (("cluster", "etcd"), ("EtcdCAConfig",), ("EtcdMemberConfig",))
+"""The settings that etcd reads only at its start."""
 _Table = Mapping[Path, Impact]
 
 
@@ -203,6 +210,7 @@ _DOCUMENTS = _documents(
             TrustedRootsConfig: certificates
             VolumeConfig: mount
         """,
+        Impact.ETCD_RESTART: "EtcdCAConfig: acceptedCAs",
         Impact.IDENTITY: "HostnameConfig: auto",
     }
 )
@@ -215,7 +223,10 @@ def impact_of(setting: Path, minor: int) -> Impact:
         return Impact.REBOOT
     if setting[:2] == ("machine", "nodeTaints") and registers_worker_taints(Contract(1, minor)):
         return Impact.SERVICE  # the taints are in the kubelet's config
-    return _lookup(_ALL, setting) or _impact_of_section(setting)
+    impact = _lookup(_ALL, setting) or _impact_of_section(setting)
+    if impact is Impact.REBOOT and is_within(setting, *ETCD_SETTINGS) and restarts_etcd_to_apply(Contract(1, minor)):
+        return Impact.ETCD_RESTART
+    return impact
 
 
 def impact_on_existing_volume(setting: Path) -> Impact | None:

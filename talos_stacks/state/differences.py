@@ -25,6 +25,8 @@ class ConfigChange:
     may_need_new_kubernetes: bool = False
     boots_with_upgrade: bool = False
     """Whether the reboot of the node's Talos upgrade can apply it too."""
+    restarts_etcd: bool = False
+    """Whether Talos restarts etcd for it, while the node stays up."""
 
 
 @dataclass(frozen=True)

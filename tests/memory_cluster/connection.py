@@ -6,6 +6,7 @@ of their type, such as `MachineStatuses`.
 
 import asyncio
 import ssl
+import time
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.connection import Connection
@@ -109,6 +110,8 @@ def _list_resources(machine, request):
         machine.cluster.fail_test(f"unknown resource type {request.type}")
     specs = machine.resources[kind] if kind in machine.resources else RESOURCES[kind](machine)
     metadata = {"namespace": request.namespace, "type": request.type, "version": "1", "phase": "running"}
+    if kind == "EtcdSpecs" and machine.etcd_config:  # It has just changed, and etcd has yet to restart.
+        metadata |= {"version": "2", "updated": {"seconds": int(time.time())}}
     return [
         {"resource": {"metadata": metadata | {"id": name}, "spec": {"proto_spec": spec.SerializeToString()}}}
         for name, spec in specs.items()

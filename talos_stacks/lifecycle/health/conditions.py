@@ -11,7 +11,15 @@ from talos_stacks.clients.talos.errors import NO_RESPONSE, EndpointError, Proxie
 from talos_stacks.clients.talos.models import EtcdMember, MachineStatus, Service, Stage
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
 from talos_stacks.core.concurrency import hedged
-from talos_stacks.lifecycle.health import clocks, etcd_alarms, installation, kubelet, pulling, static_pods
+from talos_stacks.lifecycle.health import (
+    clocks,
+    etcd_alarms,
+    etcd_settings,
+    installation,
+    kubelet,
+    pulling,
+    static_pods,
+)
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
@@ -338,6 +346,8 @@ BOOTED = Condition("the node to finish booting", _booted)
 READY = Condition("the node to be running and ready", _ready)
 TIME = Condition("the clock to be synchronized", _time_synchronized)
 SERVICE_IMAGES = Condition("the images of etcd and the kubelet", _has_service_images)
+ETCD_SETTINGS = Condition("etcd to run with its current settings", etcd_settings.unmet)
+"""It comes before ETCD, because the old process is healthy too."""
 ETCD = Condition("etcd to be healthy", _etcd_healthy)
 KUBERNETES = Condition("the node's Kubernetes API to be ready", _kubernetes_ready)
 KUBELET = Condition("kubelet to be healthy", _kubelet_healthy)
@@ -353,7 +363,7 @@ WORKER = (API_RESPONDS, TIME, BOOTED, KUBELET, USER_PODS)
 
 def control_plane(peers: Sequence[Addressable] = ()) -> tuple[Condition, ...]:
     """Return the conditions of a healthy control plane. Each of ``peers`` must list it as an etcd voter."""
-    return (API_RESPONDS, TIME, BOOTED, ETCD, etcd_voter(peers), *RUNS_KUBERNETES)
+    return (API_RESPONDS, TIME, BOOTED, ETCD_SETTINGS, ETCD, etcd_voter(peers), *RUNS_KUBERNETES)
 
 
 def healthy_node(*, is_control_plane: bool) -> tuple[Condition, ...]:

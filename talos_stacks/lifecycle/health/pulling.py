@@ -93,7 +93,7 @@ def _repair(image: str, error: str) -> str:
     if INSTALLER in reference.repository:
         key = "versions.talos or the extensions"
     elif "etcd" in reference.name:
-        key = "cluster.etcd.image in your patches"
+        key = "the etcd image in your patches"
     repairs = dict(_REPAIRS)
     if mirror := _MIRROR.search(error):
         repairs[_NO_CONNECTION] = _MIRROR_REPAIR

@@ -101,10 +101,12 @@ def compare_configs(name: str, old: NodeState, new: NodeState, topology: Topolog
         return ConfigChange()
     settings, minor = topology.rollout, topology.talos_of(topology.node(name)).minor
     changes = effects(*sides, minor)
-    reboots = any(effect.impact is Impact.REBOOT for effect in with_apply_mode(changes, settings.apply_mode, minor))
+    impacts = {effect.impact for effect in with_apply_mode(changes, settings.apply_mode, minor)}
+    reboots = Impact.REBOOT in impacts
     upgrade = TalosUpgrade.between(old.talos, new.talos)
     return ConfigChange(
         reboots=reboots,
+        restarts_etcd=Impact.ETCD_RESTART in impacts and not reboots,
         is_tried=bool(network_changes(*sides)) and not reason_not_to_try(settings, changes),
         may_need_new_kubernetes=_may_need_new_kubernetes(changes),
         boots_with_upgrade=reboots and upgrade is not None and _can_old_image_boot(upgrade, old, new, changes),
@@ -148,7 +150,8 @@ def _compare_node(
 
 def _may_need_new_kubernetes(changes: Sequence[Effect]) -> bool:
     """A new flag or manifest may need the new Kubernetes version."""
-    return any(effect.impact.may_restart or effect.impact is Impact.MANIFESTS for effect in changes)
+    impacts = {effect.impact for effect in changes} - {Impact.ETCD_RESTART}
+    return any(impact.may_restart or impact is Impact.MANIFESTS for impact in impacts)
 
 
 def _can_old_image_boot(upgrade: TalosUpgrade, old: NodeState, new: NodeState, changes: Sequence[Effect]) -> bool:

@@ -56,6 +56,8 @@ class RolloutStep:
     """Talos reverts the step unless the node stays reachable and healthy."""
     reboots_twice: bool = False
     """The node first boots what an unfinished upgrade has installed."""
+    restarts_etcd: bool = False
+    """The node stays up, and its etcd member restarts."""
 
 
 @dataclass(frozen=True)
@@ -99,6 +101,11 @@ class RolloutPlan:
     def rebooted(self) -> tuple[str, ...]:
         """The nodes that go down, and come back with their data."""
         return self._nodes(lambda step: step.reboots)
+
+    @property
+    def restarting_etcd(self) -> tuple[str, ...]:
+        """The control planes whose etcd restarts without a reboot."""
+        return self._nodes(lambda step: step.restarts_etcd)
 
     @property
     def erased(self) -> tuple[str, ...]:
@@ -206,4 +213,10 @@ def _in_same_drain(step: RolloutStep) -> RolloutStep:
 
 
 def _config_step(change: ConfigChange) -> RolloutStep:
-    return RolloutStep(StepKind.CONFIG, drains=change.reboots, reboots=change.reboots, is_tried=change.is_tried)
+    return RolloutStep(
+        StepKind.CONFIG,
+        drains=change.reboots,
+        reboots=change.reboots,
+        is_tried=change.is_tried,
+        restarts_etcd=change.restarts_etcd,
+    )

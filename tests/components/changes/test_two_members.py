@@ -14,7 +14,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.update_records import BegunUpdate
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, read_state
 from tests.e2e.support.small import small_cluster
-from tests.versions import NEXT_TALOS_PATCH
+from tests.versions import CONTRACT_1_14, NEXT_TALOS_PATCH
 
 pytestmark = pytest.mark.slow
 
@@ -29,7 +29,7 @@ def plan(tmp_path_factory):
     """Plan the control planes with these numbers. One with a minus retires, and ``cause`` reboots the others."""
 
     @cache
-    def build(numbers, cause="", *, accept=False, only=""):
+    def build(numbers, cause="", *, accept=False, only="", talos=""):
         cluster = small_cluster("bare-metal") | {"manifests": {}, "rollout": {"acceptQuorumLoss": accept}}
         cluster["network"] |= {"vip": "10.30.0.100", "interface": "eth0"}
         template, worker = cluster["nodes"]
@@ -45,6 +45,11 @@ def plan(tmp_path_factory):
             if needs == "config":
                 (patches / "node" / name).mkdir(parents=True)
                 (patches / "node" / name / "70-env.yaml").write_text("machine: {env: {SITE: north}}")
+            if needs == "etcd":
+                (patches / "node" / name).mkdir(parents=True)
+                (patches / "node" / name / "70-etcd.yaml").write_text("cluster: {etcd: {extraArgs: {log-level: warn}}}")
+        if talos:
+            cluster["versions"] = CONTRACT_1_14 | {"talos": talos}
         if cause == "upgrade":
             cluster["versions"]["talos"] = NEXT_TALOS_PATCH
         return make_plan(cluster, patches=patches)
@@ -112,6 +117,12 @@ async def test_reboot_that_may_repair_a_member_is_left_to_the_quorum_check(plan,
     old = plan("1 2")
     assert await rejection(old, plan("1 2", cause, only="cp2"), cause) == ""
     assert await rejection(old, plan("1 2", cause), cause, begun=BegunUpdate(is_unfinished=True)) == ""
+
+
+@pytest.mark.parametrize(("talos", "action"), [("v1.14.9", "must reboot"), ("v1.15.0", "must restart etcd")])
+async def test_etcd_setting_is_rejected_whether_it_reboots_or_restarts_the_members(plan, talos, action):
+    error = await rejection(plan("1 2", talos=talos), plan("1 2", "etcd", talos=talos), "etcd")
+    assert action in error and ADD_THIRD in error
 
 
 async def test_replaced_member_does_not_reboot(plan):

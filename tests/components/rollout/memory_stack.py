@@ -56,17 +56,17 @@ class MemoryStack:
     def has_warned(self, fact):
         return any(fact in message for message in self.log["warn"])
 
-    def deploy(self, control_planes=1, workers=1):
+    def deploy(self, control_planes=1, workers=1, version=VERSION):
         machines = self.memory.populate(control_planes, workers).machines
-        topology = self._topology(VERSION, {})
+        topology = self._topology(version, {})
         schematic = installed_schematic(topology.image_of(topology.nodes[0]))
         for machine in machines.values():
             machine.config = config_of(machine.role)
-            machine.schematic = schematic
+            machine.version, machine.schematic = version, schematic
             machine.resources["LinkStatuses"] = {}
         self.state = DeployedState(
             nodes={name: AppliedConfig(name, machine.address, machine.config) for name, machine in machines.items()},
-            releases=dict.fromkeys(machines, InstalledTalos(VERSION, schematic)),
+            releases=dict.fromkeys(machines, InstalledTalos(version, schematic)),
             memberships=frozenset(machines),
             is_bootstrapped=True,
         )
@@ -87,9 +87,9 @@ class MemoryStack:
         if grows:
             self.memory.after(f"Reboot {name}", lambda: setattr(volume, "size", 20 * _GIB))
 
-    def start_update(self, *patches, version=VERSION, rollout=None, image=None, **power):
+    def start_update(self, *patches, version=VERSION, rollout=None, image=None, timeout=2, **power):
         """By default, the platform's update needs the machine off, and starts it afterward."""
-        self.topology = self._topology(version, rollout or {}, image)
+        self.topology = self._topology(version, rollout or {}, image, timeout)
         defaults = {"powers_off": lambda _: True, "starts_stopped_machines": True, "is_running": self._is_running}
         self.rollout = Rollout(
             self.topology,
@@ -160,7 +160,7 @@ class MemoryStack:
     async def _is_running(self, name):
         return self.memory[name].is_on
 
-    def _topology(self, version, rollout, image=None):
+    def _topology(self, version, rollout, image=None, timeout=2):
         small = small_cluster("proxmox")
         nodes = []
         for number, machine in enumerate(self.memory.machines.values(), 100):
@@ -170,5 +170,5 @@ class MemoryStack:
         versions = CONTRACT_1_13 | {"talos": version}
         settings = {"name": CLUSTER_NAME, "versions": versions, "network": network, "nodes": nodes, "rollout": rollout}
         topology = load(small | settings | {"images": {"default": image or {}}})
-        timeouts = {"timeout": 2, "health_check_timeout": 2}  # shorter than a stack file allows
+        timeouts = {"timeout": timeout, "health_check_timeout": 2}  # shorter than a stack file allows
         return topology.model_copy(update={"rollout": topology.rollout.model_copy(update=timeouts)})

@@ -40,7 +40,7 @@ def retry_of(cause, image=IMAGE):
         (f"{REQUEST}: http: server gave HTTP response to HTTPS client", "the URL in network.registryMirrors"),
         (TIMEOUT, "with network.proxy or network.registryMirrors"),
         ("unexpected status from HEAD request: 401 Unauthorized", "RegistryAuthConfig"),
-        ("not found", "cluster.etcd.image"),
+        ("not found", "the etcd image in your patches"),
     ],
 )
 def test_cause_is_quoted_with_the_key_that_repairs_it(cause, key):

@@ -87,6 +87,8 @@ def headline(preview: Preview) -> Iterator[tuple[str, str]]:
         rebooted.setdefault(title, []).append(name)
     for title, names in rebooted.items():
         yield title, f"all {len(names)} nodes" if len(names) == len(plan.order.positions) > 2 else format_nodes(names)
+    if plan.restarting_etcd:
+        yield "etcd restarts, one member at a time", format_nodes(plan.restarting_etcd)
     yield from disruptions(plan)
     for name, kinds in plan.held.items():
         yield (
@@ -101,6 +103,8 @@ def disruptions(plan: RolloutPlan) -> Iterator[tuple[str, str]]:
         yield "No drain", "rollout.drain.timeout is 0"
     if control_planes := plan.order.needed_for_api(plan.rebooted):
         yield "The Kubernetes API is unavailable", f"during the reboot of {join_names(control_planes)}"
+    elif control_planes := plan.order.needed_for_api(plan.restarting_etcd):
+        yield "The Kubernetes API is unavailable", f"while etcd restarts on {join_names(control_planes)}"
 
 
 def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange]]]:

@@ -103,7 +103,7 @@ async def remove_member(call: Call) -> machine_pb2.EtcdRemoveMemberByIDResponse:
 
 
 async def leave_cluster(call: Call) -> machine_pb2.EtcdLeaveClusterResponse:
-    await _query(call, "etcd leave", Etcd.leave, "failed to leave cluster: ")
+    await _query(call, "etcd leave", lambda etcd: etcd.leave(), "failed to leave cluster: ")
     return machine_pb2.EtcdLeaveClusterResponse(messages=[machine_pb2.EtcdLeaveCluster()])
 
 

@@ -156,7 +156,7 @@ class ManagedEtcd(Etcd):
     async def _supervise(self, initial: dict[str, str]) -> None:
         """Run the service, and restart it for each new spec. Return when the member leaves, or a learner exits."""
         try:
-            while True:
+            while not self._left:
                 self._spec = ServiceSpec.of(self._session)
                 self.state, self.message = pulls.PREPARING
                 self._service = self._session.start_service(self._run_service(self._spec, initial))
