@@ -16,6 +16,7 @@ from talos_stacks.engine.cluster.unfinished import forget_workloads, revert_remo
 from talos_stacks.engine.updates import reaching_reset_nodes
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import warn
+from talos_stacks.lifecycle.health.untested import reject_untested
 from talos_stacks.lifecycle.node.direct_route import without_direct_route
 from talos_stacks.lifecycle.node.task_inputs import task_fields
 from talos_stacks.lifecycle.node_removal.run import remove_node, require_response
@@ -80,6 +81,7 @@ def _reset(options: Options, node_name: str, chosen_labels: Sequence[str], reset
     is_going_back = migration is not None and node in migration.now  # That must also work if the successor is dead.
     if not is_going_back:
         run_async(lambda: require_response(membership, context.credentials, print_progress))
+    run_async(lambda: reject_untested([node], context.credentials))
     if run_async(lambda: without_direct_route([node], context.topology, lambda: [context.credentials])):
         warn(print_progress, f"{node.name}: this host has no direct route to it, so it cannot configure the node again")
     plan = f"{node.name} ({node.address}) will leave {context.topology.name}, and {_describe_wipe(labels)}"

@@ -11,15 +11,17 @@ from dataclasses import dataclass
 
 from talos_stacks.clients.talos.pool import answers_anonymously
 from talos_stacks.core import tokens
-from talos_stacks.core.errors import PulumiError
+from talos_stacks.core.errors import OperationError, PulumiError
 from talos_stacks.core.internal_variables import ANSWERING_NODES, CONTROL_PLANES_TO_RESET, RESET_CONTROL_PLANE
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.stack import PulumiStack, combined_output
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import label
+from talos_stacks.lifecycle.health.untested import is_untested, reject_untested
 from talos_stacks.lifecycle.node.direct_route import PortState, probe_routes
 from talos_stacks.lifecycle.node.spec import NodeRef, read_machine
+from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
@@ -98,9 +100,13 @@ def require_resets(
     deployed: DeployedState,
     warn: Callable[[str], None],
 ) -> ExpectedResets:
-    """Raise PulumiError if the destroy would delete the secrets of a bare-metal cluster that may still run."""
+    """Raise PulumiError if the destroy would delete the secrets of a bare-metal cluster that may still run.
+
+    The same goes for a destroy that would reset a node with an untested Talos version.
+    """
     warnings: list[str] = []
     answering = checks.require_reachable_nodes(stack, topology, resources, deployed, warnings.append)
+    _reject_untested(deployed, answering)
     expected = ExpectedResets(answering)
     # The secrets of an unfinished import are still in their file, and its machines may belong to another stack.
     if checks.is_bare_metal(topology, resources) and not deployed.is_import_unfinished:
@@ -108,6 +114,18 @@ def require_resets(
     for warning in warnings:
         warn(warning)
     return expected
+
+
+def _reject_untested(deployed: DeployedState, answering: Sequence[str]) -> None:
+    """A VM is queried only if the state has such a version for it. The removal of each node checks again."""
+    recorded = [name for name, release in deployed.releases.items() if is_untested(release.version)]
+    names = {*answering, *recorded}
+    machines = [NodeRef(name, address) for name, address in deployed.locations.items() if name in names]
+    if machines and deployed.talos_cas:
+        try:
+            asyncio.run(reject_untested(machines, admin_candidates(deployed)[-1]))
+        except OperationError as error:
+            raise PulumiError(str(error)) from None
 
 
 def _require_control_plane(

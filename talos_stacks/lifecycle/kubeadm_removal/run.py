@@ -15,6 +15,7 @@ from talos_stacks.clients.talos.pool import ClientPool, has_talos
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, poll_until
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
+from talos_stacks.lifecycle.health.untested import reject_untested
 from talos_stacks.lifecycle.kubeadm_removal.machine import Power, ServerNetwork, listening_services, removal_annotation
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from talos_stacks.lifecycle.kubeadm_removal.successors import (
@@ -176,6 +177,9 @@ class _Removal:
                 if not self._removal.address_is_kept:
                     await self._outage.wait_for_erased_workloads()
                 return
+            if step in (KubeadmRemovalStep.POWER_OFF, KubeadmRemovalStep.LEAVE):  # The machine still runs.
+                successors = list(filter(has_talos, self._removal.control_planes))
+                await reject_untested(successors, self._client_pool.credentials)
             self._wait_options.report(progress.step(self._machine, step.value))
             await self._steps[step]()
 

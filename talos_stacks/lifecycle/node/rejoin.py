@@ -7,6 +7,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health import etcd_maintenance
 from talos_stacks.lifecycle.health.conditions import API_RESPONDS, ETCD, etcd_voter
 from talos_stacks.lifecycle.health.polling import Report, wait
+from talos_stacks.lifecycle.health.untested import require_tested
 from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
@@ -22,6 +23,7 @@ async def rejoin(task: Outage, credentials: Credentials, report: Report) -> None
         operation_context(task.timeout, credentials, report) as (client_pool, wait_options),
         forgetting_command(command, task.control_planes, credentials),
     ):
+        await require_tested(client_pool, [machine])
         outage = NodeOutage(task, client_pool, wait_options)
         boot = await outage.calls.current_boot()
         if await _is_only_corrupt_member(task, client_pool):

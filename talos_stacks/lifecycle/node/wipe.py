@@ -21,6 +21,7 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.conditions import healthy_node
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE, Report, WaitOptions, label, poll_until, wait, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.health.untested import require_tested
 from talos_stacks.lifecycle.inspection.disk_identity import DataDisks, DiskIdentity
 from talos_stacks.lifecycle.node.annotations import (
     COMMAND,
@@ -237,6 +238,7 @@ class Wipe(Outage):
 async def plan_wipe(spec: Wipe, credentials: Credentials, report: Report) -> WipePlan:
     """Resolve the names to disks. Changes nothing. Raises OperationError."""
     async with operation_context(spec.timeout, credentials, report) as (client_pool, wait_options):
+        await require_tested(client_pool, [spec.machine])
         return await _WipeRun(spec, client_pool, wait_options).plan()
 
 
@@ -246,6 +248,7 @@ async def wipe(spec: Wipe, credentials: Credentials, report: Report, plan: WipeP
     ``plan`` is what the user has confirmed. Without it, the names are resolved now.
     """
     async with operation_context(spec.timeout, credentials, report) as (client_pool, wait_options):
+        await require_tested(client_pool, [spec.machine])
         run = _WipeRun(spec, client_pool, wait_options)
         await run.execute(plan or await run.plan())
 

@@ -22,6 +22,7 @@ from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.identity import require_identity
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, Report, WaitOptions, label, poll_until, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
+from talos_stacks.lifecycle.health.untested import require_tested
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, has_ready_node, operation_context
 from talos_stacks.lifecycle.node.outage import Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import KubeadmMachine
@@ -201,6 +202,7 @@ class _Removal:
                 observed = await self._observe()
                 if observed.state is RemovalState.RUNNING:
                     await require_identity(self._client_pool, self._machine)
+                    await require_tested(self._client_pool, [self._machine])
                     await self._report_reset(False)
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:

@@ -38,6 +38,7 @@ from talos_stacks.lifecycle.health.polling import (
 )
 from talos_stacks.lifecycle.health.quorum import majority
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
+from talos_stacks.lifecycle.health.untested import require_tested
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError, UnreachableError
@@ -221,6 +222,8 @@ async def wipe_etcd(
     """Wipe the etcd data from every node that has any, and wait until all are waiting to be bootstrapped."""
     observations = list(observations)
     async with wait_options.client_pool(credentials) as client_pool:
+        if any(node.has_data for node in observations):
+            await require_tested(client_pool, [node.machine for node in observations])
         await _erase_members(
             client_pool, [node.machine for node in observations if node.has_data], credentials, wait_options
         )

@@ -16,6 +16,7 @@ _SUBNETS = (("network", "podSubnets", "*"), ("network", "serviceSubnets", "*"))
 RULES: tuple[Rule[Topology], ...] = (
     Rule(versions.check_talos_version, reads=(*_TALOS, ("versions", "allowUntested"))),
     Rule(versions.check_untested_versions, warning=True, reads=(*_TALOS, ("versions", "kubernetes"))),
+    Rule(versions.check_untested_migration, reads=_TALOS),
     Rule(versions.check_kubernetes_version, reads=(*_TALOS, ("versions", "kubernetes"))),
     Rule(versions.check_image_versions, reads=_TALOS),
     Rule(versions.check_contract, reads=(*_TALOS, ("versions", "contract"))),

@@ -67,6 +67,14 @@ def check_untested_versions(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("versions", "allowUntested"), True, message, "remove it")
 
 
+def check_untested_migration(topology: Topology) -> Iterator[Finding]:
+    """Reject an untested Talos version during a kubeadm migration, which gives up the old machines."""
+    for path, talos in _releases(topology) if topology.kubeadm else ():
+        if talos.contract == NEXT_TALOS:
+            hint = f"migrate to Talos {NEWEST_TALOS}, remove `kubeadm`, and then upgrade"
+            yield Finding.at(path, talos, "is untested, so no kubeadm machine is given up for it", hint)
+
+
 def check_image_versions(topology: Topology) -> Iterator[Finding]:
     """Reject an image older than ``versions.talos``, which determines the features of the whole cluster."""
     oldest = topology.versions.talos

@@ -23,6 +23,7 @@ from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
 from talos_stacks.lifecycle.health.polling import all_of, label
+from talos_stacks.lifecycle.health.untested import reject_untested
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.losses import read_kept_mounts
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -209,6 +210,8 @@ async def _clear_control_planes(
     credentials, wait_options = context.credentials, context.wait_options
     configs = _first_configs(context, confirmed)
     await _require_recorded_machines(context, confirmed)
+    if any(node.has_data for node in confirmed):
+        await reject_untested([node.machine for node in confirmed], credentials)
     if _has_leader(confirmed):
         lock = CommandLock(context)
     else:  # No update makes progress, and the lock of a failed one must not delay the repair.
