@@ -1038,7 +1038,9 @@ Security:
   - text: An interrupted rotation resumes.
     every_run:
       - lifecycle/rotation/test_rotation.py::test_interrupted_rotation_of_all_secrets_resumes
+      - lifecycle/rotation/test_etcd_ca.py::test_rotation_that_is_killed_after_every_apply_resumes
     later:
+      - e2e/test_rotate_etcd_ca.py::test_killed_rotation_resumes_and_an_older_snapshot_is_still_restored
       - e2e/test_rotate_ca.py::test_killed_rotation_resumes_with_the_same_new_secrets
   - text: A rotation does not begin if a node would stop it.
     every_run:

@@ -64,7 +64,9 @@ def test_commands_parse():
     assert [f"{text}: {error}" for text, words in commands if (error := parse_error(words))] == []
 
 
-@pytest.mark.parametrize("command", ["etcd rejoin --force cp1", "etcd repair", "up --stak prod", "rotate-ca etcd"])
+@pytest.mark.parametrize(
+    "command", ["etcd rejoin --force cp1", "etcd repair", "up --stak prod", "rotate-ca aggregator"]
+)
 def test_invalid_command_is_detected(command):
     assert parse_error(command.split())
 

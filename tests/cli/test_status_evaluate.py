@@ -173,6 +173,8 @@ def test_date_in_the_past_is_reported_as_expired() -> None:
     now, day = datetime.now(UTC), timedelta(days=1)
     findings = _expiry_findings({"past": now - day, "soon": now + day})
     assert [finding.partition(" on ")[0] for finding in findings] == ["past expired", "soon expires"]
+    etcd, aggregator = _expiry_findings({"etcdCA": now + day, "aggregatorCA": now + day})
+    assert etcd.endswith("; replace it with `talos-stacks rotate-ca etcd`") and "rotate-ca" not in aggregator
 
 
 def test_node_without_secure_boot_is_a_note_and_blocks_nothing() -> None:

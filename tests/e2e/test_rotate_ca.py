@@ -12,6 +12,7 @@ from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.e2e.support.small import small_cluster
 from tests.leak_search import leaks
+from tests.versions import CONTRACT_1_15
 
 pytestmark = pytest.mark.stack
 
@@ -21,7 +22,7 @@ ROTATED = "RotatedSecrets rotated-secrets"
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
     rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
-    rehearsal.topology["rollout"] = {"timeout": 60, "workersAtOnce": 2}
+    rehearsal.topology |= {"versions": dict(CONTRACT_1_15), "rollout": {"timeout": 60, "workersAtOnce": 2}}
     with rehearsal.deployed():
         yield rehearsal
 
@@ -47,11 +48,11 @@ def secrets_in_state(cluster: Rehearsal) -> tuple[Json, set[tuple[str, ...]]]:
     "kills",
     [
         pytest.param([8], id="once"),
-        pytest.param([1] * 35, id="after-each-step", marks=[pytest.mark.search, pytest.mark.timeout(3600)]),
+        pytest.param([1] * 44, id="after-each-step", marks=[pytest.mark.search, pytest.mark.timeout(3600)]),
     ],
 )
 def test_killed_rotation_resumes_with_the_same_new_secrets(cluster: Rehearsal, kills: list[int]) -> None:
-    """``kills`` has the number of applies before each kill. Five nodes get three per CA and one for the token."""
+    """``kills`` has the number of applies before each kill. A node gets three per CA that it has, and one more."""
     reboots = len(cluster.journal("reboot"))
     request_rotation(cluster)
     with ProcessWatcher() as processes:

@@ -4,7 +4,7 @@ import time
 from datetime import UTC, datetime
 
 from tests.clients.kubernetes.server import merge_patch, node, pod
-from tests.memory_cluster.resources import API_SERVER, CONTAINER_ID, POD_VERSIONS
+from tests.memory_cluster.resources import API_SERVER, CONTAINER_ID, pod_versions
 
 _BUILT_IN = (
     "clusterrolebindings",
@@ -91,7 +91,8 @@ class Kubernetes:
         self.set_ready(machine.name, True)
         self.renew_lease(machine.name)
         if machine.is_control_plane:
-            metadata = {"namespace": "kube-system", "annotations": POD_VERSIONS, "labels": {"tier": "control-plane"}}
+            metadata = {"namespace": "kube-system", "labels": {"tier": "control-plane"}}
+            metadata["annotations"] = pod_versions(machine)
             mirror = self.add_pod(f"{API_SERVER}-{machine.name}", machine.name, "Node", **metadata)
             mirror["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
             mirror["status"]["containerStatuses"] = [{"containerID": f"containerd://{CONTAINER_ID}"}]

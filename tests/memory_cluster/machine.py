@@ -13,6 +13,7 @@ from tests.memory_cluster.defects import is_affected
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.etcd import NOT_FOR_LEARNER, Member
 from tests.memory_cluster.etcd_spec import settings_in
+from tests.memory_cluster.resources import pod_versions
 
 CLUSTER_NAME = "memory"
 VERSION = "v1.13.8"
@@ -97,6 +98,8 @@ class Machine:
     etcd_stop_seconds: float = 0.15
     etcd_start_seconds: float = 0.15
     etcd_restarts: int = 0
+    api_server_restart_seconds: float = 0.15
+    """How long the old pod stays ready after its etcd CAs have changed."""
     services: dict = field(default_factory=dict)
     """Replaces a service's state, health and message until the next boot. None removes the service."""
     resources: dict = field(default_factory=dict)
@@ -196,8 +199,11 @@ class Machine:
     def activate(self, config):
         """Run a config. Another kubelet image restarts the kubelet."""
         kubelet, ran_kubelet = self.image_of(KUBELET.name), self.runs_kubelet
+        versions = pod_versions(self)
         self._follow_etcd_settings(config)
         self.config = config
+        if self.is_control_plane and pod_versions(self) != versions:
+            self.cluster.clock.later(self.api_server_restart_seconds, self._restart_api_server)
         if is_affected(self, self.cluster.defects.kubelet):
             self.cluster.clock.later(NODE_GRACE, self._expire_node)
             return
@@ -206,6 +212,10 @@ class Machine:
         if self.image_of(KUBELET.name) != kubelet and self.name in self.cluster.kubernetes.nodes:
             node_info = self.cluster.kubernetes.nodes[self.name]["status"]["nodeInfo"]
             node_info["kubeletVersion"] = tag(self.image_of(KUBELET.name))
+
+    def _restart_api_server(self):
+        if self.runs_kubelet and self.stage is Stage.RUNNING:
+            self.cluster.kubernetes.register(self)
 
     def _follow_etcd_settings(self, config):
         """The old process stays healthy for a while."""

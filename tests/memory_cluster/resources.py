@@ -9,7 +9,6 @@ from tests.memory_cluster import etcd_spec
 
 API_SERVER = "kube-apiserver"
 CONTAINER_ID = "0a1b"
-POD_VERSIONS = {"talos.dev/config-version": "1"}
 _EMPTY = (
     "AdmissionControlConfigs",
     "AuditPolicyConfigs",
@@ -61,8 +60,17 @@ def _extensions(machine):
     return {"0": layer} if machine.schematic else {}
 
 
+def pod_versions(machine):
+    """Return the annotations that Talos gives to the API server's pod."""
+    versions = {"talos.dev/config-version": "1"}
+    if machine.manages_etcd:
+        versions["talos.dev/etcd-ca-fingerprint"] = etcd_spec.settings_in(machine.active_config).accepted_cas
+    return versions
+
+
 def _static_pods(machine):
-    pod = {"metadata": {"annotations": POD_VERSIONS}, "spec": {"containers": [{"image": machine.image_of(API_SERVER)}]}}
+    containers = [{"image": machine.image_of(API_SERVER)}]
+    pod = {"metadata": {"annotations": pod_versions(machine)}, "spec": {"containers": containers}}
     return {API_SERVER: ParseDict({"pod": pod}, kubernetes_pb2.StaticPodSpec())} if machine.is_control_plane else {}
 
 

@@ -61,6 +61,7 @@ OPERATIONS = (
     *_rows("upgrade Kubernetes", resources.upgrade_kubernetes, resources.worker_is_not_ready, covers=tokens.KUBERNETES),
     *_rows("rotate the Talos CA", resources.rotate, covers=tokens.ROTATION, kind="talos"),
     *_rows("rotate the Kubernetes CA", resources.rotate, covers=tokens.ROTATION, kind="kubernetes"),
+    *_rows("rotate the etcd CA", resources.rotate_etcd_ca, covers=tokens.ROTATION),
     *_rows("rotate the token", resources.rotate, covers=tokens.ROTATION, kind="token"),
     *_rows("rotate the token while a broken worker leaves", resources.rotate, kind="token", is_worker_leaving=True),
     *_rows("sync the manifests", resources.sync_manifests, covers=tokens.MANIFESTS),

@@ -25,6 +25,7 @@ from talos_stacks.lifecycle.rotation.steps import Pairs
 from talos_stacks.lifecycle.workload import decision
 from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.machinery.clients import issue_identity
+from talos_stacks.machinery.releases.versions import Version, parse_tag
 from talos_stacks.machinery.secrets import KeyPair
 
 LIFETIME = timedelta(hours=24)
@@ -93,6 +94,17 @@ class ConfigUpdater:
 
         await self.apply_change(machine, compare, "")
         return is_needed
+
+    async def talos_version(self, machine: NodeRef) -> Version | None:
+        """Return the version that a node runs, unless its tag is no version. Raises NotReady."""
+
+        async def query() -> Version | Unmet | None:
+            try:
+                return parse_tag((await (await self.newest.client(machine)).version()).tag)
+            except TalosError as error:
+                return Unmet(error.message, error.hint, "the node to report its Talos version")
+
+        return await poll_until(machine, query, self._wait_options)
 
     async def apply_change(self, machine: NodeRef, change: Change, message: str) -> bool:
         """Apply a change until it is read back, and return whether the config had to change.

@@ -19,6 +19,7 @@ from talos_stacks.lifecycle.rotation.etcd_ca import EtcdRestart
 from talos_stacks.lifecycle.rotation.pod_restart import PodRestart
 from talos_stacks.lifecycle.rotation.steps import CaHistory, CaKind, Pairs, RotationStep, apply_step, with_token
 from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
+from talos_stacks.machinery.releases.talos_features import publishes_accepted_cas
 from talos_stacks.machinery.secrets import KeyPair, encode_pem
 from talos_stacks.state.resource import ETCD, KINDS, TOKEN
 
@@ -118,7 +119,8 @@ async def rotate(
         if len(set(authorities.etcd)) > 1:
             etcd = EtcdRestart(control_planes, machines, wait_options, accept_quorum_loss)
             for step in RotationStep:
-                await etcd.change_all(*_change(step, CaKind.ETCD, authorities.etcd))
+                change, message = _change(step, CaKind.ETCD, authorities.etcd)
+                await etcd.change_all(change, message, restarts=step is not RotationStep.ISSUE)
         if len(set(tokens)) > 1:
             await rotation.rotate_token(tokens)
 
@@ -162,7 +164,7 @@ class _Rotation:
         that dropped the old CA first would reject every kubelet that has not dropped it yet.
 
         A pod that has loaded only the old CA loses the API once the control planes have the new one. So the pods
-        restart right then, and no node's step waits for its workloads.
+        restart just before that if they can get both CAs, and else just after it. No node's step waits for workloads.
         """
         pairs = self.authorities.kubernetes
         restart = RollingRestart(
@@ -170,8 +172,12 @@ class _Rotation:
         )
         accept, issue, drop = (_change(step, CaKind.KUBERNETES, pairs) for step in RotationStep)
         await restart.change_all(*accept)
-        await restart.change_control_planes(*issue)
-        await self._restart_pods(drop[0])
+        if await self._can_pods_trust_both():
+            await self._restart_pods(before=issue[0])
+            await restart.change_control_planes(*issue)
+        else:
+            await restart.change_control_planes(*issue)
+            await self._restart_pods(before=drop[0])
         for worker in self.machines.running(self.workers):
             await restart.change_worker(worker, *issue)
         for worker in self.machines.running(self.workers):
@@ -194,10 +200,18 @@ class _Rotation:
             hint = "see `talosctl health`, then run `up` again to resume"
             await retry_with_api(running, self.machines.newest, self.wait_options, waiting_for, work, hint)
 
-    async def _restart_pods(self, drop: Change) -> None:
-        """The rotation of another secret also comes here, long after the last control plane has dropped the old CA."""
+    async def _can_pods_trust_both(self) -> bool:
+        """Any control plane may be the one whose controller manager publishes the CAs."""
+        versions = [await self.machines.talos_version(node) for node in self.machines.running(self.control_planes)]
+        return all(version and publishes_accepted_cas(version) for version in versions)
+
+    async def _restart_pods(self, *, before: Change) -> None:
+        """Restart the pods, unless the next step has begun. That step rewrites kube-root-ca.crt, so all would look old.
+
+        The rotation of another secret also comes here, long after that step.
+        """
         control_planes = self.machines.running(self.control_planes)
-        if control_planes and await self.machines.needs_change(control_planes[-1], drop):
+        if control_planes and await self.machines.needs_change(control_planes[0], before):
             ca = self.authorities.kubernetes[-1].crt
             async with self.wait_options.client_pool(self.machines.newest_credentials) as client_pool:
                 await PodRestart(ca, control_planes, client_pool, self.wait_options, self.check).run()

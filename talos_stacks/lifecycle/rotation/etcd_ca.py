@@ -9,11 +9,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from talos_stacks.clients.talos import Client
-from talos_stacks.clients.talos.gen.resources_pb2 import EtcdPKIStatusSpec, EtcdServiceSpecSpec, SecretsStatusSpec
+from talos_stacks.clients.talos.gen.resources_pb2 import EtcdPKIStatusSpec, SecretsStatusSpec
 from talos_stacks.clients.talos.machine_config import API_SERVER
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.findings import join_names
+from talos_stacks.lifecycle.health import vip
 from talos_stacks.lifecycle.health.conditions import Condition, control_plane_checks
 from talos_stacks.lifecycle.health.etcd import wait_for_quorum_check
 from talos_stacks.lifecycle.health.polling import WaitOptions, wait
@@ -43,18 +44,19 @@ class EtcdRestart:
             await self.machines.apply_change(machine, _require_document, "")
         await self._wait_for_control_planes()
 
-    async def change_all(self, change: Change, message: str) -> None:
+    async def change_all(self, change: Change, message: str, *, restarts: bool) -> None:
         """Change each control plane while all run with the CAs in their configs, whichever run has put those there."""
         await self.machines.detect_skipped(self.control_planes)
         await self._wait_for_control_planes()
         for machine in self.machines.running(self.control_planes):
             if await self.machines.needs_change(machine, change):
                 async with quorum_lock(machine, self.machines.newest_credentials, self.wait_options):
-                    await self._wait_for_turn(machine)
+                    if restarts:
+                        await self._prepare_restart(machine)
                     await self.machines.apply_change(machine, change, message)
                     await self._wait_for_control_planes()
 
-    async def _wait_for_turn(self, machine: NodeRef) -> None:
+    async def _prepare_restart(self, machine: NodeRef) -> None:
         """A lost control plane is replaced or removed only after the rotation, so the others cannot wait for it."""
         running = self.machines.running(self.control_planes)
         lost = [peer.name for peer in self.control_planes if peer not in running]
@@ -63,6 +65,8 @@ class EtcdRestart:
         elif len(running) - 1 < majority(len(self.control_planes)):
             message = f"without {join_names(lost)}, etcd has no quorum while this member restarts"
             self.wait_options.report(progress.warning(machine, message))
+        if peers := [peer for peer in running if peer != machine]:
+            await vip.hand_off(self.machines.newest, machine, self.wait_options, peers)
 
     async def _wait_for_quorum(self, machine: NodeRef) -> None:
         await wait_for_quorum_check(
@@ -75,9 +79,9 @@ class EtcdRestart:
         )
 
     async def _wait_for_control_planes(self) -> None:
-        """The CAs come first, because the old etcd and the old API server are healthy too."""
+        """Talos must have rendered the CAs first. The health conditions then require the restarts with those."""
         healthy = control_plane_checks(self.machines.running(self.control_planes))
-        checks = [(machine, (_USES_ITS_CAS, *conditions)) for machine, conditions in healthy]
+        checks = [(machine, (_CAS_RENDERED, *conditions)) for machine, conditions in healthy]
         await wait(checks, self.machines.newest_credentials, wait_options=self.wait_options)
 
 
@@ -86,7 +90,7 @@ def _require_document(text: str) -> str:
     return text
 
 
-async def _uses_its_cas(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
+async def _has_rendered_cas(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     client = await client_pool.client(machine)
     trust = read_trust(await client.machine_configuration(), CaKind.ETCD)
     trusted, issuing = fingerprint([trust.ca, *trust.accepted]), fingerprint([trust.ca])
@@ -94,9 +98,6 @@ async def _uses_its_cas(client_pool: ClientPool, machine: Addressable) -> Unmet 
     files = EtcdPKIStatusSpec.FromString(await _spec(client, "etcd", "PKIStatuses.etcd.talos.dev"))
     if (files.ca_fingerprint, files.issuing_ca_fingerprint) != (trusted, issuing):
         return Unmet("Talos has not written etcd's certificates", hint)
-    service = EtcdServiceSpecSpec.FromString(await _spec(client, "etcd", "EtcdServiceSpecs.etcd.talos.dev"))
-    if service.ca_fingerprint != trusted:
-        return Unmet("etcd has not restarted yet", hint)
     secrets = SecretsStatusSpec.FromString(await _spec(client, "controlplane", "SecretStatuses.kubernetes.talos.dev"))
     if (secrets.etcd_ca_fingerprint, secrets.etcd_issuing_ca_fingerprint) != (trusted, issuing):
         return Unmet(f"Talos has not written the etcd certificates of {API_SERVER.name}", hint)
@@ -111,4 +112,4 @@ async def _spec(client: Client, namespace: str, kind: str) -> bytes:
     return next((resource.spec for resource in (await client.resources(namespace, kind)).values()), b"")
 
 
-_USES_ITS_CAS = Condition("etcd and kube-apiserver to use the etcd CAs of the machine config", _uses_its_cas)
+_CAS_RENDERED = Condition("Talos to give etcd and kube-apiserver the configured etcd CAs", _has_rendered_cas)

@@ -1,8 +1,8 @@
 """Replace the pods that have read the old Kubernetes CA, one pod of each workload at a time.
 
-A pod gets the CA from the ConfigMap kube-root-ca.crt, and client-go before 1.36 reads it only once. Talos gives the
-controller manager only the issuing CA to publish there (render_secrets_static_pod.go in ad8823176). So no pod can
-trust both CAs, and a restart helps only once the control planes issue from the new one.
+A pod gets the CA from the ConfigMap kube-root-ca.crt, and client-go before 1.36 reads it only once. Before 1.15,
+Talos gives the controller manager only the issuing CA to publish there (render_secrets_static_pod.go). No pod can trust
+both CAs then, and a restart helps only once the control planes issue from the new one.
 """
 
 import hashlib
@@ -152,7 +152,7 @@ class PodRestart:
     """The restart for one new CA. It keeps no record, because a pod's age shows whether it has been replaced."""
 
     ca: str
-    """The CA in PEM. All control planes must issue from it."""
+    """The CA in PEM. All control planes must publish it."""
     control_planes: Sequence[NodeRef]
     client_pool: ClientPool
     wait_options: WaitOptions
@@ -240,7 +240,8 @@ async def _advance(api: Client, workload: _Workload, publication: Publication) -
     pods = publication.relevant([pod async for pod in controllers.pods(reference, controller.selector)])
     wanted = controller.needed(workload.count)
     available = [pod for pod in pods if is_available(pod, controller)]
-    seen = next((describe(pod) for pod in pods if pod not in available), f"it has {len(available)} ready pods")
+    waiting = next((pod for pod in pods if pod not in available), None)
+    seen = describe(waiting) if waiting else f"it has {len(available)} ready pods"
     if not any(map(publication.is_stale, pods)):
         if len(available) >= min(workload.serving, wanted):
             return False
@@ -256,4 +257,11 @@ async def _advance(api: Client, workload: _Workload, publication: Publication) -
         if not obstacle:
             return True
         seen = f"{name_of(pod)} cannot be evicted: {obstacle}"
-    return Unmet(seen, _HINT, f"{reference} to restart with the new Kubernetes CA")
+    return Unmet(seen, _hint_for(waiting), f"{reference} to restart with the new Kubernetes CA")
+
+
+def _hint_for(pod: Pod | None) -> str:
+    """kube-proxy 1.33 and 1.34 can leave an API server's nftables chain empty, which its restart does not repair."""
+    if pod is None or not (node := pod["spec"].get("nodeName")):
+        return _HINT
+    return f"{_HINT}; if the pod cannot reach the Kubernetes API, `talos-stacks reboot {node}` resets its node's rules"

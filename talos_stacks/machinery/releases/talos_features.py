@@ -81,6 +81,8 @@ manages_etcd_feature_gates = Since(14)
 marks_trustd_certificates = Since(15)
 """trustd's certificate has the extended key usage that ``trustdCheckExtKeyUsage`` makes a worker require."""
 never_reboots_to_apply = Since(14)
+publishes_accepted_cas = Since(15)
+"""kube-root-ca.crt has all accepted Kubernetes CAs, and not only the issuing one."""
 reads_newer_toml = Since(14)
 """The TOML parser for containerd's config may accept TOML 1.1."""
 registers_worker_taints = Since(14)

@@ -34,6 +34,8 @@ SECURE_TIME = 14
 """First minor version that can use NTS, and does so for the default time server."""
 MANAGED_ETCD = 15
 """First minor version whose controllers start and restart etcd, and report its membership (controllers/etcd)."""
+ROOT_CA_BUNDLE = 15
+"""First minor version whose controller manager publishes all accepted CAs (render_secrets_static_pod.go)."""
 INVENTORY = 13
 """First minor version that keeps an inventory of the Kubernetes objects it created, and never recreates them."""
 LIVE_GROWTH = 15

@@ -139,13 +139,32 @@ async def test_pods_of_an_operators_own_kind_are_only_named(cluster, memory):
     assert cluster.evicted == [] and "pod default/db-" in warning
 
 
-async def test_rotation_restarts_the_pods_between_the_switch_and_the_drop_and_only_then(cluster, memory):
+async def test_pod_that_stays_unready_gets_the_hint_to_reboot_its_node(cluster, memory):
+    dns = cluster.add("dns", replicas=1, hostNetwork=True)
+    cluster.publish()
+    memory.workloads.crashes = lambda pod, _: pod["metadata"]["creationTimestamp"] == AFTER
+    with pytest.raises(OperationError) as caught:
+        await cluster.restart()
+    (pod,) = memory.workloads.pods_of(dns)
+    assert f"`talos-stacks reboot {pod['spec']['nodeName']}`" in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("versions", "has_switched"),
+    [(["v1.14.9"] * 3, True), (["v1.15.0", "v1.14.9", "v1.15.0"], True), (["v1.15.0"] * 3, False)],
+)
+async def test_rotation_restarts_the_pods_once_as_soon_as_they_can_get_the_new_ca(
+    cluster, memory, versions, has_switched
+):
+    for node, version in zip(memory.control_planes, versions, strict=True):
+        memory[node.name].version = version
     now = datetime.now(UTC)
     old, new = generate_kubernetes_ca(now), generate_kubernetes_ca(now)
     for machine in memory.machines.values():
         document = next(yaml.safe_load_all(config_of(machine.role)))
         document["cluster"]["ca"] = {"crt": encode_pem(old.crt), "key": ""}
         machine.config = yaml.safe_dump(document)
+        memory.kubernetes.register(machine)
     shop = cluster.add("shop", replicas=1, hostNetwork=True)
     cluster.publish(new.crt)
     seen = []
@@ -154,7 +173,8 @@ async def test_rotation_restarts_the_pods_between_the_switch_and_the_drop_and_on
     history = CaHistory((generate_talos_ca(now),), (old, new))
     await rotate(history, (), memory.control_planes, memory.workers, 60, memory.report)
     trusts = [(settings["ca"]["crt"], settings["acceptedCAs"][0]["crt"]) for settings in seen]
-    assert trusts == [(encode_pem(new.crt), encode_pem(old.crt)), (encode_pem(old.crt), encode_pem(new.crt))]
+    accepts = (encode_pem(old.crt), encode_pem(new.crt))
+    assert trusts == [accepts[::-1] if has_switched else accepts, accepts]
     memory.workloads.pods_of(shop)[0]["metadata"]["creationTimestamp"] = BEFORE
     await rotate(history, (), memory.control_planes, memory.workers, 60, memory.report)
     assert cluster.evicted == ["shop"]

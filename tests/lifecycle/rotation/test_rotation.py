@@ -144,9 +144,10 @@ class Rotation:
 
     @classmethod
     def of(cls, lab: Lab) -> "Rotation":
-        """Rotate every kind of secret once."""
+        """Rotate the token once, and the Talos and Kubernetes CAs to P-384."""
         os, k8s, token = lab.secrets.os, lab.secrets.k8s, lab.secrets.bootstrap_token
-        return cls(lab, (os, generate_talos_ca(NOW)), (k8s, generate_kubernetes_ca(NOW)), (token, new_token()))
+        talos, kubernetes = generate_talos_ca(NOW, "v1.15"), generate_kubernetes_ca(NOW, "v1.15")
+        return cls(lab, (os, talos), (k8s, kubernetes), (token, new_token()))
 
     async def run(self, timeout: float = 60.0, leaving: Collection[str] = ()) -> None:
         machines = [NodeRef(name, self.lab.named(name).hardware.address) for name in NAMES]

@@ -1,11 +1,19 @@
 """The machine secrets of a destroyed cluster, with the real Pulumi CLI."""
 
+from dataclasses import replace
+from unittest.mock import AsyncMock
+
 import pytest
 
+from talos_stacks.engine.destroy import snapshot
 from talos_stacks.engine.destroy.snapshot import keep_secrets, read_kept_secrets
 from talos_stacks.engine.stack import PulumiStack
+from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.snapshots.precaution import Precaution
+from talos_stacks.lifecycle.snapshots.settings import SnapshotTarget
 from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
 from talos_stacks.machinery import generate_secrets
+from talos_stacks.state.machine_secrets import DeployedSecrets
 
 pytestmark = pytest.mark.slow
 
@@ -26,3 +34,15 @@ def test_only_the_secrets_provider_of_the_stack_opens_them(engine, tmp_path, mon
     assert list(read_kept_secrets(stack, storage)) == [bundle]
     monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "another")
     assert list(read_kept_secrets(stack, storage)) == []
+
+
+async def test_destroy_keeps_the_secrets_of_snapshots_from_before_a_rotation_of_the_etcd_ca(tmp_path, monkeypatch):
+    bundle, former = generate_secrets("v1.6"), generate_secrets("v1.6").etcd
+    secrets = replace(DeployedSecrets.of_bundle(bundle), former_etcd_cas=(former,))
+    kept, lines = [], []
+    monkeypatch.setattr(snapshot, "keep_secrets", lambda _, __, bundle, ___: kept.append(bundle) or f"file{len(kept)}")
+    monkeypatch.setattr(Precaution, "take", AsyncMock(return_value=True))
+    target = SnapshotTarget("demo", SnapshotStorage("kept", tmp_path), ())
+    await snapshot.DestroySnapshot(None, target, (), secrets).take(WaitOptions(report=lines.append))
+    assert kept == [bundle, replace(bundle, etcd=former)]
+    assert "in file1, and for snapshots from before a rotation of the etcd CA in file2" in lines[0]

@@ -21,11 +21,13 @@ from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.talos_access import run
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
 from talos_stacks.lifecycle.talos_upgrade import rollback
+from talos_stacks.machinery.pem import fingerprint
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca
 from talos_stacks.machinery.secrets import encode_pem
 from tests.clients.kubernetes.server import node
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.cluster import TIMEOUT
+from tests.memory_cluster.etcd_spec import settings_in
 from tests.memory_cluster.machine import KUBERNETES
 from tests.sweep.cluster import has_left, in_service, is_erased, populate, size_for
 from tests.sweep.world import Effect, Trial
@@ -162,6 +164,23 @@ def rotate(world, kind, is_worker_leaving=False):
         effects += in_service(memory, "cp1", "w1")
     if kind == "token":
         effects.append(Effect("only the new token is valid", lambda: [*secrets] == ["bootstrap-token-newnew"]))
+    return Trial(_update(world, tokens.ROTATION, inputs), effects)
+
+
+def rotate_etcd_ca(world):
+    memory = populate(world, 1, 1)
+    machine, (old, new) = memory["cp1"], _authorities("etcd")
+    document = {"apiVersion": "v1alpha1", "kind": "EtcdCAConfig", "issuingCA": {"cert": old.crt}}
+    machine.version, machine.config = "v1.15.0", f"{machine.active_config}\n---\n{json.dumps(document)}"
+    memory.kubernetes.register(machine)
+    inputs = {"talosPairs": [asdict(_authorities("talos")[0])], "etcdPairs": [asdict(old), asdict(new)]}
+    inputs |= {"controlPlanes": [{"node": "cp1", "address": machine.address, "leaves": False}], "workers": []}
+    inputs |= {"timeout": TIMEOUT, "acceptQuorumLoss": False}
+
+    def is_rotated():
+        return settings_in(machine.etcd_config or machine.config).accepted_cas == fingerprint([new.crt])
+
+    effects = [Effect("etcd runs with only the new CA", is_rotated), *in_service(memory, "cp1")]
     return Trial(_update(world, tokens.ROTATION, inputs), effects)
 
 

@@ -11,6 +11,7 @@ from talos_stacks.clients.talos.address_map import format_host_port
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.machinery import KeyPair, kubeconfig_of
 from talos_stacks.machinery.pki import CLIENT_AUTH
+from talos_stacks.simulator.machine import releases
 from talos_stacks.simulator.machine.context import BootContext
 from talos_stacks.simulator.machine.documents import Document, decode_ca, section
 from talos_stacks.simulator.machine.flags import extra_flags
@@ -155,6 +156,7 @@ def api_server(session: BootContext, files: ComponentFiles) -> Arguments:
 def controller_manager(session: BootContext, files: ComponentFiles) -> Arguments:
     kubeconfig = files("kube-controller-manager.kubeconfig")
     masks = session.settings.node_cidr_masks
+    has_bundle = releases.minor(session.entry.version) >= releases.ROOT_CA_BUNDLE
     defaults = {
         "allocate-node-cidrs": "true",
         "authentication-kubeconfig": kubeconfig,
@@ -170,7 +172,7 @@ def controller_manager(session: BootContext, files: ComponentFiles) -> Arguments
         **{f"node-cidr-mask-size-{family}": str(masks[family]) for family in masks.keys() & _pod_families(session)},
         **NODE_MONITOR_ARGUMENTS,
         "profiling": "false",
-        "root-ca-file": files("ca.crt"),  # only the issuing CA (render_secrets_static_pod.go)
+        "root-ca-file": files("accepted-cas.crt" if has_bundle else "ca.crt"),
         "service-account-private-key-file": files("service-account.key"),
         "service-cluster-ip-range": ",".join(session.settings.service_subnets),
         "use-service-account-credentials": "true",
