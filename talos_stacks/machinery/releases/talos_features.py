@@ -14,12 +14,16 @@ class Since:
 
     minor: int
     patch: int = 0
+    backport: tuple[int, int] | None = None
+    """The minor and patch number from which an older minor version has the feature too."""
 
     def __call__(self, talos: Contract | Version | Release) -> bool:
         """Return whether a version has the feature. A contract stands for its newest patch release."""
         if isinstance(talos, Contract):
-            return talos >= self.contract
+            return talos >= self.contract or (self.backport is not None and talos == Contract(1, self.backport[0]))
         release = (talos.major, talos.minor, talos.patch) if isinstance(talos, Version) else talos
+        if self.backport and release[:2] == (1, self.backport[0]):
+            return release[2] >= self.backport[1]
         return release >= (1, self.minor, self.patch)
 
     @property
@@ -125,6 +129,8 @@ checks_host_dns_forwarding = Since(13)
 has_alias_patterns = Since(13)
 has_verifier_and_meta_roles = Since(13)
 has_vrf_master_field = Since(13)
+allows_only_auto_off = Since(13, 3, backport=(12, 9))
+"""A HostnameConfig may have only ``auto: off``. Other releases treat it as empty."""
 warns_about_image_patterns = Since(13, 4)
 checks_only_pem_encoding = Since(14)
 """Talos does not parse a registry's client certificate and key."""
@@ -132,7 +138,32 @@ checks_resolvers = Since(14)
 has_firmware_version_field = Since(14)
 has_movable_volumes = Since(14)
 has_veth_field = Since(14)
-warns_about_pattern_registries = Since(14)
+warns_about_pattern_registries = Since(14, backport=(13, 10))
+has_preshared_key_flag = Since(14, 2, backport=(13, 11))
+warns_about_blank_characters = Since(14, 2, backport=(13, 11))
+"""A hostname or a search domain with a space or a control character is ignored."""
+checks_ptp_devices = Since(14, 3, backport=(13, 11))
+allows_storage_etc_files = Since(14, 8)
+"""Only three files in /etc/iscsi and /etc/nvme are reserved, and the name of an EtcFileConfig must be a clean path."""
+checks_authorizer_connection = Since(15)
+"""An authorizer's name is a DNS subdomain name, and a webhook needs a kubeconfig or ``connectionInfo``."""
+checks_bgp_hold_time = Since(15)
+checks_extension_paths = Since(15)
+"""An ExtensionServiceConfig needs a valid service name, and clean mount paths that do not contain each other."""
+has_authentication_webhook_document = Since(15)
+has_bond_primary = Since(15)
+has_container_lifecycle = Since(15)
+"""A ContainerConfig has ``lifecycle``, and the volumes that it mounts must be declared."""
+has_content_library_roles = Since(15)
+has_device_mapper_fields = Since(15)
+has_seccomp_documents = Since(15)
+has_system_disk_in_volume_selectors = Since(15)
+has_tmpfs_volumes = Since(15)
+has_virtual_link_fields = Since(15)
+"""A selector can read a link's MACVLAN and VXLAN settings."""
+has_workload_cgroups = Since(15)
+"""Talos limits the cgroups of its containers and virtual machines, so the kubelet must leave them alone."""
+warns_about_routes = Since(15)
 
 LAST_V1ALPHA1_CONTRACT = Contract(1, uses_documents.minor - 1)
 """The newest contract whose settings are fields of ``machine`` and ``cluster``."""
@@ -150,8 +181,3 @@ def can_lose_learner_promotion(talos: Version) -> bool:
 def allows_aliased_text(release: Release) -> bool:
     """Return whether a release accepts an alias for a value decoded from text, such as an address or expression."""
     return release[:2] != (1, 13)
-
-
-def allows_only_auto_off(release: Release) -> bool:
-    """Return whether a release accepts a HostnameConfig with only ``auto: off``. Others treat it as empty."""
-    return release >= (1, 13, 3) or (1, 12, 9) <= release < (1, 13, 0)
