@@ -36,6 +36,7 @@ from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
 from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 from talos_stacks.project.inventory import InventoryError
+from talos_stacks.state.resource import ETCD
 from talos_stacks.topology import Node, Topology
 
 _ABOUT = """Erase /var on the control plane nodes, including their local volumes, and replace all etcd data with a
@@ -280,6 +281,12 @@ def _first_configs(context: ClusterContext, observations: Sequence[EtcdDataObser
         return {}
     if context.state is None:
         raise CliError(f"the machine config of {names[0]} needs the secrets in the Pulumi state; omit --talosconfig")
+    if ETCD in context.state.rotating and len(names) < len(observations):
+        raise CliError(
+            f"nothing was changed: the rotation of the etcd CA is not complete, so {names[0]} would get only the new"
+            " CA, and could not join the other control planes; power each new machine off and name it with --lost,"
+            " and replace it after the restore"
+        )
     prepared = prepare(context.stack, context.state)
     return {name: prepared.final(prepared.node(name)) for name in names}
 
