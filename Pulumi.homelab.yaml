@@ -6,9 +6,9 @@ config:
   talos-stacks:cluster:
     name: homelab
     versions:
-      talos: v1.14.9 # change this to upgrade Talos
+      talos: v1.15.0 # change this to upgrade Talos
       kubernetes: v1.36.8
-      contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
+      contract: v1.15 # the config format; only `talos-stacks raise-contract` changes it
     network:
       nodes: 192.168.1.0/24
       gateway: 192.168.1.1

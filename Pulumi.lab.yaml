@@ -5,9 +5,9 @@ config:
   talos-stacks:cluster:
     name: lab
     versions:
-      talos: v1.14.9 # change this to upgrade Talos
+      talos: v1.15.0 # change this to upgrade Talos
       kubernetes: v1.36.8
-      contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
+      contract: v1.15 # the config format; only `talos-stacks raise-contract` changes it
     network:
       nodes: 127.0.10.0/24
       vip: 127.0.10.5 # the Kubernetes API is at https://127.0.10.5:6443

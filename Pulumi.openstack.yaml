@@ -6,9 +6,9 @@ config:
   talos-stacks:cluster:
     name: openstack
     versions:
-      talos: v1.14.9 # change this to upgrade Talos
+      talos: v1.15.0 # change this to upgrade Talos
       kubernetes: v1.36.8
-      contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
+      contract: v1.15 # the config format; only `talos-stacks raise-contract` changes it
     network:
       nodes: 10.20.0.0/24
       gateway: 10.20.0.1

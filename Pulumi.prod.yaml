@@ -5,9 +5,9 @@ config:
   talos-stacks:cluster:
     name: prod
     versions:
-      talos: v1.14.9 # change this to upgrade Talos
+      talos: v1.15.0 # change this to upgrade Talos
       kubernetes: v1.36.8
-      contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
+      contract: v1.15 # the config format; only `talos-stacks raise-contract` changes it
     # A layer-2 VIP cannot cross a router, so this name resolves to load balancers in front of the API.
     endpoint: https://k8s.prod.example.internal:6443
     network:

@@ -11,9 +11,9 @@ config:
   talos-stacks:cluster:
     name: staging
     versions:
-      talos: v1.14.9 # change this to upgrade Talos
+      talos: v1.15.0 # change this to upgrade Talos
       kubernetes: v1.36.8
-      contract: v1.14 # the config format; only `talos-stacks raise-contract` changes it
+      contract: v1.15 # the config format; only `talos-stacks raise-contract` changes it
     apiServer: { loadBalancers: [172.16.20.5] } # the Kubernetes API is at https://172.16.20.5:6443
     network:
       nodes: 172.16.20.0/24 # Scaleway reserves the first two and last two addresses

@@ -7,7 +7,7 @@ config:
   talos-stacks:cluster:
     name: takeover
     versions:
-      talos: v1.14.9 # its etcd can join etcd 3.6, which kubeadm runs from Kubernetes v1.34
+      talos: v1.15.0 # its etcd can join etcd 3.6, which kubeadm runs from Kubernetes v1.34
       kubernetes: v1.35.4 # the running version; upgrade after the migration
       contract: v1.13 # the format of the patches that `kubeadm transcribe` writes; raise it after the migration
     secrets: { importFrom: machineSecrets } # the existing CAs and keys, stored by `talos-stacks kubeadm import`

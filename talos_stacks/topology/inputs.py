@@ -1129,6 +1129,8 @@ class RotationsArgs:
     """How often the Talos API CA was rotated. It signs the node and talosconfig certificates."""
     kubernetes: int | None = None
     """How often the Kubernetes CA was rotated. It signs the API server, kubelet and kubeconfig certificates."""
+    etcd: int | None = None
+    """How often the etcd CA was rotated. It signs the certificates of etcd's members and clients."""
     token: int | None = None
     """How often the bootstrap token was rotated. New nodes use it to join the cluster."""
 
@@ -1408,6 +1410,10 @@ class VersionsArgs:
                 "link-documents",
                 "resolver-document",
                 "scheduler-document",
+                "disk-smart",
+                "workload-resources",
+                "kubeprism-readiness",
+                "trustd-key-usage",
             ]
         ]
         | None

@@ -40,7 +40,7 @@ Architecture = Literal["amd64", "arm64"]
 class Versions(Model):
     """The Talos and Kubernetes versions, and the machine config version contract."""
 
-    talos: VersionValue = Field(examples=["v1.14.9"])
+    talos: VersionValue = Field(examples=["v1.15.0"])
     """The Talos version of the boot image and installer. Change it to upgrade; an image can set a newer version."""
     kubernetes: VersionValue = Field(examples=["v1.36.8"])
     """The Kubernetes version. Change it to upgrade, one minor version at a time."""
@@ -128,7 +128,7 @@ class Overlay(Model):
 class Image(Model):
     """The contents of a boot image and installer. Each image is one Image Factory schematic."""
 
-    talos: VersionValue | None = Field(default=None, examples=["v1.14.10"])
+    talos: VersionValue | None = Field(default=None, examples=["v1.15.1"])
     """A newer Talos version for the nodes that use this image, to test it there first. Defaults to `versions.talos`."""
     architecture: Architecture | None = None
     """The CPU architecture of the nodes that use this image. Defaults to the cluster's `architecture`."""

@@ -8,7 +8,7 @@ from talos_stacks import BootImages, BootImagesArgs, Cluster, ClusterArgs, machi
 config = pulumi.Config()
 settings = {
     "name": "hetzner",
-    "versions": {"talos": "v1.14.9", "kubernetes": "v1.36.8", "contract": "v1.14"},
+    "versions": {"talos": "v1.15.0", "kubernetes": "v1.36.8", "contract": "v1.15"},
     "platform": {"kind": "bare-metal", "talosPlatform": "hcloud"},
     "network": {"nodes": "auto"},
 }

@@ -2,7 +2,7 @@
 config:
   talos-stacks:cluster:
     name: lab
-    versions: { talos: v1.14.9, kubernetes: v1.36.8, contract: v1.14 }
+    versions: { talos: v1.15.0, kubernetes: v1.36.8, contract: v1.15 }
     network: { nodes: 127.0.10.0/24, interface: eth0 }
     imageFactory: https://127.0.10.2:8443 # the lab's Image Factory
     platform: { kind: bare-metal }

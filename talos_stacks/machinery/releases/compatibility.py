@@ -107,10 +107,8 @@ KUBERNETES_RANGES: dict[Contract, KubernetesRange] = {**SUPPORT, _v1(16): Kubern
 ETCD = {talos: support.etcd for talos, support in SUPPORT.items()}
 FLANNEL = {talos: support.flannel for talos, support in SUPPORT.items()}
 LIBRARIES = {talos: support.library for talos, support in SUPPORT.items() if support.library}
-# Evidence: Sidero Labs announced the system extensions for this release on 2026-12-22, in
-# github.com/siderolabs/extensions/discussions/1397. The newest announcement of Talos itself that was read is that of
-# v1.14.7, in github.com/siderolabs/talos/discussions/15064.
-DEFAULT_TALOS = Version(1, 14, 9)
+# Evidence: the tag v1.15.0 of github.com/siderolabs/talos, and that of github.com/siderolabs/extensions.
+DEFAULT_TALOS = Version(1, 15, 0)
 """The release that `new` writes into a stack file. A stack's versions have no default."""
 # Evidence: the tag v1.36.8 of k8s.io/kubernetes, from which component_arguments/kubernetes.json is generated.
 # github.com/siderolabs/kubelet tags an image for each patch release; its tags were seen up to v1.36.4.

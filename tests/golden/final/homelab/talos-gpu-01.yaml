@@ -12,6 +12,7 @@ machine:
     sysctls:
         net.core.bpf_jit_harden: "1"
     features:
+        trustdCheckExtKeyUsage: true
         diskQuotaSupport: true
     kernel:
         modules:
@@ -35,7 +36,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: factory.talos.dev/nocloud-installer/a31d81eceab05afdc2c59b0002701173e117a5fb81bdc1f64062d27655145848:v1.14.9
+    image: factory.talos.dev/nocloud-installer/a31d81eceab05afdc2c59b0002701173e117a5fb81bdc1f64062d27655145848:v1.15.0
 provisioning:
     diskSelector:
         match: disk.dev_path == "/dev/sda"
@@ -60,8 +61,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 384Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -104,6 +114,7 @@ acceptedCAs:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

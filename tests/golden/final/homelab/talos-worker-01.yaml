@@ -10,6 +10,7 @@ machine:
     certSANs:
         - 192.168.1.122
     features:
+        trustdCheckExtKeyUsage: true
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
@@ -27,7 +28,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: factory.talos.dev/nocloud-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.14.9
+    image: factory.talos.dev/nocloud-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.15.0
 provisioning:
     diskSelector:
         match: disk.dev_path == "/dev/sda"
@@ -52,8 +53,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 384Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -96,6 +106,7 @@ acceptedCAs:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

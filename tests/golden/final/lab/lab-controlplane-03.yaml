@@ -13,13 +13,6 @@ machine:
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
-    etcd:
-        ca:
-            crt: <certs.etcd.crt>
-            key: <certs.etcd.key>
-        advertisedSubnets:
-            - 127.0.10.0/24
-            - '!127.0.10.5/32'
 ---
 apiVersion: v1alpha1
 kind: DiscoveryServiceConfig
@@ -34,7 +27,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: 127.0.10.2:8443/metal-installer/613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245:v1.14.9
+    image: 127.0.10.2:8443/metal-installer/613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245:v1.15.0
 provisioning:
     diskSelector:
         match: disk.bus_path == "/pci0000:00/0000:00:05.0/virtio2"
@@ -57,8 +50,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 512Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -105,6 +107,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: KubeAggregatorCAConfig
@@ -207,6 +210,18 @@ backendPort: 4789
 apiVersion: v1alpha1
 kind: KubeCoreDNSConfig
 enabled: true
+---
+apiVersion: v1alpha1
+kind: EtcdCAConfig
+issuingCA:
+    cert: <certs.etcd.crt>
+    key: <certs.etcd.key>
+---
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets:
+    - 127.0.10.0/24
+    - '!127.0.10.5/32'
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

@@ -10,6 +10,7 @@ machine:
     certSANs:
         - 127.0.10.22
     features:
+        trustdCheckExtKeyUsage: true
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
@@ -27,7 +28,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: 127.0.10.2:8443/metal-installer/613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245:v1.14.9
+    image: 127.0.10.2:8443/metal-installer/613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245:v1.15.0
 provisioning:
     diskSelector:
         match: disk.bus_path == "/pci0000:00/0000:00:05.0/virtio2"
@@ -50,8 +51,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 384Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -92,6 +102,7 @@ acceptedCAs:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

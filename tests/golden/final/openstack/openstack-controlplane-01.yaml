@@ -13,13 +13,6 @@ machine:
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
-    etcd:
-        ca:
-            crt: <certs.etcd.crt>
-            key: <certs.etcd.key>
-        advertisedSubnets:
-            - 10.20.0.0/24
-            - '!10.20.0.5/32'
 ---
 apiVersion: v1alpha1
 kind: DiscoveryServiceConfig
@@ -34,7 +27,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: factory.talos.dev/openstack-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.14.9
+    image: factory.talos.dev/openstack-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.15.0
 provisioning:
     diskSelector:
         match: disk.dev_path == "/dev/vda"
@@ -60,8 +53,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 512Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -108,6 +110,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: KubeAggregatorCAConfig
@@ -210,6 +213,18 @@ backendPort: 4789
 apiVersion: v1alpha1
 kind: KubeCoreDNSConfig
 enabled: true
+---
+apiVersion: v1alpha1
+kind: EtcdCAConfig
+issuingCA:
+    cert: <certs.etcd.crt>
+    key: <certs.etcd.key>
+---
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets:
+    - 10.20.0.0/24
+    - '!10.20.0.5/32'
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

@@ -13,14 +13,6 @@ machine:
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
-    etcd:
-        ca:
-            crt: <certs.etcd.crt>
-            key: <certs.etcd.key>
-        advertisedSubnets:
-            - 10.10.1.0/24
-            - 10.10.2.0/24
-            - 10.10.3.0/24
 ---
 apiVersion: v1alpha1
 kind: DiscoveryIdentityConfig
@@ -30,7 +22,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.14.9
+    image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.15.0
 provisioning:
     diskSelector:
         match: disk.bus_path == "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"
@@ -56,8 +48,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 512Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -108,6 +109,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: KubeAggregatorCAConfig
@@ -218,6 +220,19 @@ config: {}
 apiVersion: v1alpha1
 kind: KubeCoreDNSConfig
 enabled: true
+---
+apiVersion: v1alpha1
+kind: EtcdCAConfig
+issuingCA:
+    cert: <certs.etcd.crt>
+    key: <certs.etcd.key>
+---
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets:
+    - 10.10.1.0/24
+    - 10.10.2.0/24
+    - 10.10.3.0/24
 ---
 apiVersion: v1alpha1
 kind: LinkAliasConfig

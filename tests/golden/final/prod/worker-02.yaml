@@ -10,6 +10,7 @@ machine:
     certSANs:
         - 10.10.1.22
     features:
+        trustdCheckExtKeyUsage: true
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
@@ -22,7 +23,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.14.9
+    image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.15.0
 provisioning:
     diskSelector:
         match: disk.bus_path == "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"
@@ -48,8 +49,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 384Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -95,6 +105,7 @@ acceptedCAs:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: LinkAliasConfig

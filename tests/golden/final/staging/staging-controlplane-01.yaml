@@ -14,12 +14,6 @@ machine:
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
-    etcd:
-        ca:
-            crt: <certs.etcd.crt>
-            key: <certs.etcd.key>
-        advertisedSubnets:
-            - 172.16.20.0/24
     externalCloudProvider:
         enabled: true
     inlineManifests:
@@ -130,7 +124,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.14.9
+    image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.15.0
 provisioning:
     diskSelector:
         match: disk.dev_path == "/dev/sda"
@@ -153,8 +147,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 512Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -200,6 +203,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: KubeAggregatorCAConfig
@@ -303,6 +307,17 @@ backendPort: 4789
 apiVersion: v1alpha1
 kind: KubeCoreDNSConfig
 enabled: true
+---
+apiVersion: v1alpha1
+kind: EtcdCAConfig
+issuingCA:
+    cert: <certs.etcd.crt>
+    key: <certs.etcd.key>
+---
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets:
+    - 172.16.20.0/24
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

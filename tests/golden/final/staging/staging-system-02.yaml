@@ -11,6 +11,7 @@ machine:
         - 172.16.20.22
         - 203.0.113.10
     features:
+        trustdCheckExtKeyUsage: true
         diskQuotaSupport: true
 cluster:
     token: <secrets.bootstraptoken>
@@ -25,7 +26,7 @@ clusterSecret: <cluster.secret>
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-    image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.14.9
+    image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.15.0
 provisioning:
     diskSelector:
         match: disk.dev_path == "/dev/sda"
@@ -52,8 +53,17 @@ kind: FilesystemTrimConfig
 interval: 168h0m0s
 ---
 apiVersion: v1alpha1
+kind: DiskSMARTConfig
+interval: 30m0s
+---
+apiVersion: v1alpha1
 kind: SecurityProfileConfig
 workloadIsolation: true
+---
+apiVersion: v1alpha1
+kind: WorkloadResourceConfig
+reserved:
+    memory: 384Mi
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig
@@ -97,6 +107,7 @@ acceptedCAs:
 apiVersion: v1alpha1
 kind: KubePrismConfig
 port: 7445
+readinessCheck: true
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

@@ -29,7 +29,7 @@ machine:
             - 10.30.0.1
     install:
         disk: /dev/vda
-        image: factory.talos.dev/openstack-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.9
+        image: factory.talos.dev/openstack-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.15.0
         wipe: false
         grubUseUKICmdline: true
     features:

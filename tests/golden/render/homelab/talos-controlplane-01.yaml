@@ -9,7 +9,7 @@ hostname: "talos-controlplane-01"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/nocloud-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.14.9
+  image: factory.talos.dev/nocloud-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.15.0
 provisioning:
   diskSelector: { match: "disk.dev_path == \"/dev/sda\"" }
 ---
@@ -77,9 +77,9 @@ name: metrics-server
 url: https://github.com/kubernetes-sigs/metrics-server/releases/download/v0.9.1/components.yaml
 ---
 # patches/controlplane/50-etcd.yaml.j2
-cluster:
-  etcd:
-    advertisedSubnets: ["192.168.1.0/24", "!192.168.1.120/32"]
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets: ["192.168.1.0/24", "!192.168.1.120/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

@@ -9,7 +9,7 @@ hostname: "talos-gpu-01"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/nocloud-installer/a31d81eceab05afdc2c59b0002701173e117a5fb81bdc1f64062d27655145848:v1.14.9
+  image: factory.talos.dev/nocloud-installer/a31d81eceab05afdc2c59b0002701173e117a5fb81bdc1f64062d27655145848:v1.15.0
 provisioning:
   diskSelector: { match: "disk.dev_path == \"/dev/sda\"" }
 ---

@@ -9,7 +9,7 @@ hostname: "lab-worker-01"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: 127.0.10.2:8443/metal-installer/613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245:v1.14.9
+  image: 127.0.10.2:8443/metal-installer/613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245:v1.15.0
 provisioning:
   diskSelector: { match: "disk.bus_path == \"/pci0000:00/0000:00:05.0/virtio2\"" }
 ---

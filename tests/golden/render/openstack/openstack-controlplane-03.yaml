@@ -9,7 +9,7 @@ hostname: "openstack-controlplane-03"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/openstack-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.14.9
+  image: factory.talos.dev/openstack-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.15.0
 provisioning:
   diskSelector: { match: "disk.dev_path == \"/dev/vda\"" }
 ---
@@ -62,9 +62,9 @@ kind: KubeProxyConfig
 enabled: true
 ---
 # patches/controlplane/50-etcd.yaml.j2
-cluster:
-  etcd:
-    advertisedSubnets: ["10.20.0.0/24", "!10.20.0.5/32"]
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets: ["10.20.0.0/24", "!10.20.0.5/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

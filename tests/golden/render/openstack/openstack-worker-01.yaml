@@ -9,7 +9,7 @@ hostname: "openstack-worker-01"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/openstack-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.14.9
+  image: factory.talos.dev/openstack-installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515:v1.15.0
 provisioning:
   diskSelector: { match: "disk.dev_path == \"/dev/vda\"" }
 ---

@@ -9,7 +9,7 @@ hostname: "cp-03"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.14.9
+  image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.15.0
 provisioning:
   diskSelector: { match: "disk.bus_path == \"/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0\"" }
 ---
@@ -225,9 +225,9 @@ name: metrics-server
 url: https://github.com/kubernetes-sigs/metrics-server/releases/download/v0.9.1/components.yaml
 ---
 # patches/controlplane/50-etcd.yaml.j2
-cluster:
-  etcd:
-    advertisedSubnets: ["10.10.1.0/24", "10.10.2.0/24", "10.10.3.0/24"]
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets: ["10.10.1.0/24", "10.10.2.0/24", "10.10.3.0/24"]
 ---
 # patches/controlplane/55-oidc.yaml.j2
 apiVersion: v1alpha1

@@ -9,7 +9,7 @@ hostname: "worker-01"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.14.9
+  image: factory.talos.dev/metal-installer/449dd8083ffaba8d333da5dac4fe5e8bae56a31f10da23affcfbc8f696571d62:v1.15.0
 provisioning:
   diskSelector: { match: "disk.bus_path == \"/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0\"" }
 ---

@@ -9,7 +9,7 @@ hostname: "staging-controlplane-01"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.14.9
+  image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.15.0
 provisioning:
   diskSelector: { match: "disk.dev_path == \"/dev/sda\"" }
 ---
@@ -130,9 +130,9 @@ kind: KubeProxyConfig
 enabled: true
 ---
 # patches/controlplane/50-etcd.yaml.j2
-cluster:
-  etcd:
-    advertisedSubnets: ["172.16.20.0/24"]
+apiVersion: v1alpha1
+kind: EtcdMemberConfig
+advertisedSubnets: ["172.16.20.0/24"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

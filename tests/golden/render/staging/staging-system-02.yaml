@@ -9,7 +9,7 @@ hostname: "staging-system-02"
 apiVersion: v1alpha1
 kind: UnattendedInstallConfig
 installer:
-  image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.14.9
+  image: factory.talos.dev/nocloud-installer/bc9d9abefb95508722f49374f968a9d82cc186057a71ea9345d168a7672a5a9a:v1.15.0
 provisioning:
   diskSelector: { match: "disk.dev_path == \"/dev/sda\"" }
 ---

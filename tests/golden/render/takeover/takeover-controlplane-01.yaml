@@ -8,7 +8,7 @@ hostname: "takeover-controlplane-01"
 # patches/all/15-install.yaml.j2
 machine:
   install:
-    image: factory.talos.dev/openstack-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.14.9
+    image: factory.talos.dev/openstack-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.15.0
     disk: /dev/vda
 ---
 # patches/all/20-network.yaml.j2
