@@ -65,6 +65,8 @@ has_vip_documents = Since(12)
 """An interface can have more than one VIP."""
 grows_volumes_live = Since(15)
 """An unencrypted volume follows its growing disk without a reboot. Source: GrowLive in controllers/block."""
+has_ipvs_modules = Since(15)
+"""IPVS is not built into the kernel, and Talos does not load its modules."""
 has_lifecycle_service = Since(13)
 has_manifest_inventory = Since(13)
 """Talos records which Kubernetes objects it created."""
@@ -89,6 +91,10 @@ publishes_accepted_cas = Since(15)
 """kube-root-ca.crt has all accepted Kubernetes CAs, and not only the issuing one."""
 reads_newer_toml = Since(14)
 """The TOML parser for containerd's config may accept TOML 1.1."""
+recreates_moved_vlans = Since(15)
+"""A VLAN follows a change of its parent at once. Source: controllers/network/link_spec.go."""
+redacts_manifest_urls = Since(15)
+"""A manifest's name and log lines lack the user and the query values of its URL. Source: redactable/url.go."""
 registers_worker_taints = Since(14)
 """A worker registers with the taints in its config."""
 rejects_used_install_disk = Since(14, 8)
@@ -101,6 +107,9 @@ restarts_etcd_to_apply = Since(15)
 """A change of etcd's settings restarts etcd at once, rather than at the next reboot."""
 sets_node_cidr_masks = Since(14)
 """kube-controller-manager gets the node CIDR mask size of each IP family, whatever the contract."""
+uses_containerd_config_4 = Since(15)
+waits_for_extension_files = Since(14)
+"""The services of some extensions wait for a file from an EtcFileConfig."""
 waits_for_tpm_lock = Since(14, 9)
 """containerd and the kubelet start only when every volume with a TPM key is ready. Source: pcr_status.go."""
 

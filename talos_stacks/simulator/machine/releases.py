@@ -42,6 +42,8 @@ LIVE_GROWTH = 15
 """First minor version that grows a ready, unencrypted volume when its disk grows (GrowLive in volumes/grow.go)."""
 SENSITIVE_PODS = 15
 """First minor version that shows static pods, their configs and manifests only to os:admin, unless asked to redact."""
+REDACTED_URLS = 15
+"""First minor version that names and logs a manifest by its redacted URL (pkg/machinery/redactable/url.go)."""
 ONE_INSTALLATION = (14, 8)
 """First release that does not run a failed installer again in the same boot (runtime/unattended_install.go)."""
 TPM_LOCK = (14, 9)
