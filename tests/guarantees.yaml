@@ -79,6 +79,11 @@ Updates:
       - lifecycle/node/test_outage.py::test_quorum_is_checked_before_and_after_the_drain_then_leadership_moves
       - lifecycle/node/test_precautions.py::test_member_that_fails_during_the_drain_keeps_the_node_up
       - lifecycle/node_removal/test_running_node.py::test_member_stays_while_another_control_plane_is_no_member
+  - text: An etcd setting that needs no reboot restarts one member at a time, behind the quorum check.
+    every_run:
+      - components/rollout/test_etcd_restart.py::test_next_member_restarts_only_once_the_previous_one_runs_with_the_setting
+      - components/rollout/test_etcd_restart.py::test_member_does_not_restart_while_etcd_needs_it_for_quorum
+      - components/rollout/test_etcd_restart.py::test_bad_setting_stops_at_the_first_member_and_is_reverted
   - text: A removal takes neither the last etcd member nor that of another node.
     every_run:
       - lifecycle/node_removal/test_running_node.py::test_last_member_is_rejected_at_once
@@ -439,6 +444,11 @@ Data:
       - cli/destroy/test_checks.py::test_only_the_name_of_the_stack_confirms
       - cli/node_commands/test_questions.py::test_only_the_name_confirms
       - cli/etcd_restore/test_checks.py::test_restore_erases_nothing_unless_the_cluster_name_is_typed
+  - text: No step erases a node that runs an untested Talos version.
+    every_run:
+      - lifecycle/health/test_untested.py::test_step_changes_nothing_until_the_node_runs_a_tested_version
+      - lifecycle/health/test_untested.py::test_destroy_is_rejected_before_it_resets_any_other_node
+      - lifecycle/health/test_untested.py::test_dead_node_is_removed_from_a_cluster_with_that_version
   - text: Only a machine that reports its node's identity is changed.
     every_run:
       - clients/talos/test_guard.py::test_other_machine_gets_no_change

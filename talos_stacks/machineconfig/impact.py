@@ -1,4 +1,4 @@
-"""Predict what each changed config field will do to a running node. Covers Talos 1.10 to 1.14."""
+"""Predict what each changed config field will do to a running node. Covers Talos 1.10 to 1.15."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -22,7 +22,11 @@ from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfoll
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
-from talos_stacks.machinery.releases.talos_features import restarts_containerd_for_credentials, uses_documents
+from talos_stacks.machinery.releases.talos_features import (
+    recreates_moved_vlans,
+    restarts_containerd_for_credentials,
+    uses_documents,
+)
 from talos_stacks.machinery.releases.versions import Contract, ImageRef
 from talos_stacks.machinery.values import get
 
@@ -165,7 +169,8 @@ class _Comparison:
             return get(as_v1alpha1(self._new), *setting) is None
         if setting == ("EtcFileConfig", "mode"):  # Talos writes only a file whose contents differ
             return self._is_unchanged(change.document, "contents")
-        if setting == ("VLANConfig", "parent"):  # Talos recreates a VLAN only for another ID or mode
+        if setting == ("VLANConfig", "parent") and not recreates_moved_vlans(Contract(1, self._minor)):
+            # Talos recreates a VLAN only for another ID or mode
             return self._is_unchanged(change.document, "vlanID", "vlanMode")
         return False
 

@@ -298,6 +298,7 @@ async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desire
         machine_configuration=AsyncMock(side_effect=[running] * 2),
         machine_configurations=AsyncMock(return_value={"v1alpha1": running if isinstance(running, str) else applied}),
         apply=AsyncMock(),
+        version=AsyncMock(return_value=SimpleNamespace(tag="v1.14.9")),
     )
     monkeypatch.setattr(ClientPool, "client", AsyncMock(return_value=client))
     state = DeployedState(nodes={name: AppliedConfig(name, str(lab_topology().node(name).address), applied)})
