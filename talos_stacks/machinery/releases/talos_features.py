@@ -154,6 +154,7 @@ warns_about_blank_characters = Since(14, 2, backport=(13, 11))
 checks_ptp_devices = Since(14, 3, backport=(13, 11))
 allows_storage_etc_files = Since(14, 8)
 """Only three files in /etc/iscsi and /etc/nvme are reserved, and the name of an EtcFileConfig must be a clean path."""
+accepts_one_letter_images = Since(15)
 checks_authorizer_connection = Since(15)
 """An authorizer's name is a DNS subdomain name, and a webhook needs a kubeconfig or ``connectionInfo``."""
 checks_bgp_hold_time = Since(15)
