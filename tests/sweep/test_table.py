@@ -27,6 +27,9 @@ NOT_REACHED = {
     "It needs a node without its images, as in lifecycle/health/test_pulling.py": (
         "talos_stacks/lifecycle/health/pull_retry.py::_PullRetry._restart",
     ),
+    "It needs an etcd that has failed to start, as in lifecycle/health/test_local_etcd.py": (
+        "talos_stacks/lifecycle/snapshots/restore.py::_reboot_failed",
+    ),
     "It needs pods that mount the CA, as in lifecycle/rotation/test_pod_restart.py": (
         "talos_stacks/lifecycle/rotation/pod_restart.py::_advance",
     ),

@@ -190,7 +190,7 @@ def require_removable(
     return HostOutage()
 
 
-def _credentials(resources: StateIndex) -> list[Credentials]:
+def stored_credentials(resources: StateIndex) -> list[Credentials]:
     """Return the admin credentials, unless an interrupted destroy has deleted the secrets."""
     state = resources.cluster
     if not state.outputs(tokens.SECRETS):
@@ -230,7 +230,7 @@ def require_reachable_nodes(
     if not is_bare_metal(topology, resources):
         return []
     nodes = [NodeRef(name, str(address)) for name, address in sorted(deployed.locations.items())]
-    ports = asyncio.run(probe_routes(nodes, topology, lambda: _credentials(resources)))
+    ports = asyncio.run(probe_routes(nodes, topology, lambda: stored_credentials(resources)))
     if_gone = describe_way_out(stack)
     if cut_off := [node for node in nodes if ports[node.name] in (PortState.UNROUTABLE, PortState.BLOCKED)]:
         problem = describe_missing_route(cut_off, "resetting all nodes at once")

@@ -21,7 +21,6 @@ from talos_stacks.lifecycle.health.polling import label
 from talos_stacks.lifecycle.health.untested import is_untested, reject_untested
 from talos_stacks.lifecycle.node.direct_route import PortState, probe_routes
 from talos_stacks.lifecycle.node.spec import NodeRef, read_machine
-from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
@@ -106,7 +105,7 @@ def require_resets(
     """
     warnings: list[str] = []
     answering = checks.require_reachable_nodes(stack, topology, resources, deployed, warnings.append)
-    _reject_untested(deployed, answering)
+    _reject_untested(resources, deployed, answering)
     expected = ExpectedResets(answering)
     # The secrets of an unfinished import are still in their file, and its machines may belong to another stack.
     if checks.is_bare_metal(topology, resources) and not deployed.is_import_unfinished:
@@ -116,14 +115,14 @@ def require_resets(
     return expected
 
 
-def _reject_untested(deployed: DeployedState, answering: Sequence[str]) -> None:
+def _reject_untested(resources: StateIndex, deployed: DeployedState, answering: Sequence[str]) -> None:
     """A VM is queried only if the state has such a version for it. The removal of each node checks again."""
     recorded = [name for name, release in deployed.releases.items() if is_untested(release.version)]
     names = {*answering, *recorded}
     machines = [NodeRef(name, address) for name, address in deployed.locations.items() if name in names]
-    if machines and deployed.talos_cas:
+    for credentials in checks.stored_credentials(resources) if machines else ():
         try:
-            asyncio.run(reject_untested(machines, admin_candidates(deployed)[-1]))
+            asyncio.run(reject_untested(machines, credentials))
         except OperationError as error:
             raise PulumiError(str(error)) from None
 

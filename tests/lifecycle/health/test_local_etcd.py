@@ -4,6 +4,7 @@ import pytest
 
 from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.gen.resources_pb2 import TimeStatusSpec
+from talos_stacks.engine.plugin import refresh
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import ETCD, SERVICE_IMAGES
 from talos_stacks.lifecycle.health.etcd import EtcdDataState
@@ -11,6 +12,7 @@ from talos_stacks.lifecycle.health.polling import wait
 from talos_stacks.lifecycle.health.pull_retry import retrying_pulls
 from talos_stacks.lifecycle.snapshots import restore
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
+from tests.lifecycle.node_removal.in_memory import membership
 
 OLD, NEW = "v1.14.9", "v1.15.0"
 
@@ -125,6 +127,14 @@ async def test_missing_image_of_etcd_is_reported_before_the_bootstrap(new):
 async def test_node_that_cannot_join_shows_why(new):
     with pytest.raises(NotReady, match=r"waiting to join etcd or to be bootstrapped: .*no endpoint responds"):
         await wait_for(new, ETCD)
+
+
+@pytest.mark.parametrize(("has_data", "found"), [(True, {"etcd": "removed"}), (False, {})])
+async def test_refresh_does_not_take_a_joining_node_for_a_removed_one(memory, has_data, found):
+    memory.etcd.remove(memory["cp3"].member.id)
+    if not has_data:
+        memory["cp3"].member = None
+    assert await refresh.membership(membership(memory, "cp3"), memory.credentials, stack="memory") == found
 
 
 async def test_query_of_a_member_that_does_not_exist_fails_early(new):

@@ -85,8 +85,8 @@ async def test_dead_node_is_removed_from_a_cluster_with_that_version(memory):
 
 @pytest.fixture
 def state(memory, monkeypatch):
-    for module in (program, resets):
-        monkeypatch.setattr(module, "admin_candidates", lambda _: [memory.credentials])
+    monkeypatch.setattr(program, "admin_candidates", lambda _: [memory.credentials])
+    monkeypatch.setattr(resets.checks, "stored_credentials", lambda _: [memory.credentials])
     return SimpleNamespace(
         releases=dict.fromkeys(memory.machines, InstalledTalos(TESTED, "")),
         memberships=set(memory.machines),
