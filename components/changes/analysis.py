@@ -141,6 +141,7 @@ ERRORS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(kubernetes_version.check_upgrade_path),
     ChangeRule(kubernetes_version.check_removed_arguments),
     ChangeRule(talos_version.check_upgrade_path),
+    ChangeRule(talos_version.check_config_at_boot),
     ChangeRule(talos_version.check_kubernetes_support),
     ChangeRule(quorum.check_two_member_upgrades),
     ChangeRule(quorum.check_two_member_moves),

@@ -106,7 +106,7 @@ def _restored_finding(final: FinalConfig, values: RestoredValues) -> Finding:
     )
     hint = (
         "a volume that is created again, as by `replace` or `etcd restore`, follows the new config; to keep the"
-        f" deployed config instead, put `{values.keeping_patch}` into a new patch right after {values.last_file}"
+        f" deployed config instead, also set `{values.keeping_values}` in that document of {values.last_file}"
     )
     return final.finding(message, hint, title=values.title, path=next(iter(values.deployed)))
 

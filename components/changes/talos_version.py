@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.talos.machine_config import tag
-from talos_stacks.findings import Finding, Path, format_path, merge_by_node
+from talos_stacks.findings import Finding, Path, format_path, join_names, merge_by_node
 from talos_stacks.lifecycle.rollout.changes import TalosUpgrade
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.lifecycle.updates.pending import ContractChange
@@ -16,10 +16,11 @@ from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.contracts.meaning import has_older_format
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import layer_folders
-from talos_stacks.machineconfig.paths import values_by_title
+from talos_stacks.machineconfig.paths import MAIN, ConfigPath, values_by_title
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.schematic import FactoryInstaller
 from talos_stacks.machineconfig.version_changes.table import INSECURE_MOUNT, VERSION_CHANGES, VersionChange
+from talos_stacks.machinery import ConfigError, parse_configuration, validate
 from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.releases.compatibility import (
     KUBERNETES_RANGES,
@@ -32,6 +33,7 @@ from talos_stacks.state.deployed import AppliedConfig, InstalledTalos
 from talos_stacks.state.kept_settings import is_upgraded_to, waivable_finding
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.contract_raise import proven_since
+from talos_stacks.topology.platforms import validation_mode
 
 from ..runtime.messages import PlanNote, api_outage_suffix, name_list, node_list
 from .change import StackChange
@@ -90,6 +92,31 @@ def check_upgrade_path(change: StackChange) -> Iterator[Finding]:
         if error := upgrade_path_error(running, desired):
             path = change.topology.place_of_talos(nodes[0])
             yield Finding.at(path, desired, f"cannot be installed on {node_list(nodes)}", error)
+
+
+def check_config_at_boot(change: StackChange) -> Iterator[Finding]:
+    """Reject an upgrade to a Talos version that rejects the deployed config, which is the one that it boots with."""
+    affected: dict[tuple[str, str], list[Node]] = defaultdict(list)
+    mode = validation_mode(change.topology)
+    for node, old, new in _upgrades(change):
+        running, text = parse_tag(old.version), change.state.nodes[node.name].text
+        if not text or running is None or running >= change.topology.talos_of(node):
+            continue
+        if rejected := _rejected_settings(text, new.version, mode) - _rejected_settings(text, old.version, mode):
+            affected[new.version, join_names(sorted(rejected))].append(node)
+    for (talos, settings), nodes in affected.items():
+        message = f"would not boot on {node_list(nodes)}, because it rejects {settings} in the deployed config"
+        hint = "a node gets its new config only after the upgrade, so deploy that change in an update before it"
+        yield Finding.at(change.topology.place_of_talos(nodes[0]), talos, message, hint)
+
+
+def _rejected_settings(text: str, talos: str, mode: str) -> set[str]:
+    """Return only the locations, because Talos's messages can quote a secret."""
+    try:
+        validate(parse_configuration(text, talos), mode)
+    except ConfigError as error:
+        return {str(ConfigPath(problem.document or MAIN, problem.path)) for problem in error.problems}
+    return set()
 
 
 def check_kubernetes_support(change: StackChange) -> Iterator[Finding]:
@@ -358,10 +385,6 @@ def _cases(change: StackChange, node: Node, talos: Contract, row: VersionChange)
     final = change.render(node)
     if final is None or not _applies(change, row, final):
         return
-    if row.in_cluster:
-        configs = filter(None, map(change.render, change.topology.controlplanes))
-        if not any(map(row.in_cluster, configs)):
-            return
     for volume in row.volumes(final) if row.volumes else (None,):
         yield _Case(talos, row, final, volume)
 

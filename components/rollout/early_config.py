@@ -25,12 +25,14 @@ from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_unti
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_trial import settled_configs
 from talos_stacks.lifecycle.rollout.plan import StepKind
+from talos_stacks.machineconfig.checks.boot_image import EXTENSION_FILES
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
 from talos_stacks.machineconfig.impact import NO_KEXEC, Effect, effects_of_texts
 from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import NETWORK_KINDS
 from talos_stacks.machineconfig.version_changes.table import changes_between
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration, validate
+from talos_stacks.machinery.documents import Document
 from talos_stacks.machinery.releases.talos_features import uses_uki_cmdline
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
 from talos_stacks.machinery.sections import parse_shared
@@ -154,7 +156,12 @@ def with_version_choices(current: Configuration, desired: Configuration, talos: 
 
 
 def _has_upgrade_settings(config: Configuration) -> bool:
-    return any(map(config.of_kind, _UPGRADE_KINDS)) or any(config.find(*field) for field in _UPGRADE_FIELDS)
+    return any(map(_is_for_extension, config.documents)) or any(config.find(*field) for field in _UPGRADE_FIELDS)
+
+
+def _is_for_extension(document: Document) -> bool:
+    is_awaited = any(document.name in names for names in EXTENSION_FILES.values())
+    return document.kind in _UPGRADE_KINDS or (document.kind == "EtcFileConfig" and is_awaited)
 
 
 def with_installer_settings(current: Configuration, desired: Configuration, arguments: Sequence[str]) -> Configuration:
@@ -183,7 +190,8 @@ def with_installer_settings(current: Configuration, desired: Configuration, argu
 def with_extensions(current: Configuration, desired: Configuration, applied: Configuration) -> Configuration:
     """Return ``current`` with the new extension documents and modules. They replace those of an earlier attempt."""
     applied_ids = {document.id for document in applied.documents}
-    new = {doc.id: doc for doc in desired.documents if doc.kind in _UPGRADE_KINDS and doc.id not in applied_ids}
+    readable = (document for document in desired.documents if document.struct.since <= current.release)
+    new = {doc.id: doc for doc in readable if _is_for_extension(doc) and doc.id not in applied_ids}
     documents = {document.id: document.copy() for document in current.documents} | new
     loaded = {module["name"] for module in current.find("machine", "kernel", "modules") or ()}
     modules = desired.v1alpha1["machine"].get("kernel", {}).get("modules", ())

@@ -74,6 +74,8 @@ class Effect:
     @property
     def can_restart_api_server(self) -> bool:
         """Whether a control plane's API server may restart while the node stays up, and so keeps the VIP."""
+        if self.impact is Impact.ETCD_RESTART:
+            return False  # Talos keeps the static pods while etcd restarts (control_plane_static_pod.go).
         return self.impact.may_restart and not self.changes_only(*_SPARING_THE_API_SERVER)
 
     def changes_only(self, *settings: Path) -> bool:

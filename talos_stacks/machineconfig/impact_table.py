@@ -101,7 +101,7 @@ _SINCE_1_14 = _fields(
     {
         Impact.LIVE: """
             version persist machine.token machine.udev machine.features.rbac machine.features.stableHostname
-            machine.features.apidCheckExtKeyUsage
+            machine.features.apidCheckExtKeyUsage machine.features.trustdCheckExtKeyUsage
         """,
         Impact.SERVICE: "machine.baseRuntimeSpecOverrides",
         Impact.REBOOT: """
@@ -114,6 +114,7 @@ _BOND = """
     hardwareAddr links bondMode miimon updelay downdelay useCarrier xmitHashPolicy arpInterval arpIpTargets nsIp6Targets
     arpValidate arpAllTargets lacpRate failOverMac adSelect adActorSysPrio adUserPortKey adLACPActive primaryReselect
     resendIGMP minLinks lpInterval packetsPerSlave numPeerNotif tlbLogicalLb allSlavesActive peerNotifDelay missedMax
+    primary
 """
 _NETWORK = f"""
     BGPInstanceConfig: vrf localASN routerID routeSource advertise multipath maxPaths installRoutes importRoutes
@@ -124,20 +125,24 @@ _NETWORK = f"""
     DHCPv4Config: routeMetric ignoreHostname ignoreRoutes clientIdentifier duidRaw
     DHCPv6Config: routeMetric ignoreHostname clientIdentifier duidRaw
     DummyLinkConfig: {_LINK} hardwareAddr
-    EthernetConfig: features rings channels wakeOnLan
+    EthernetConfig: selector features rings channels wakeOnLan flowControl
     HCloudVIPConfig: link apiToken
     HTTPProbeConfig: interval failureThreshold url timeout
     KubeSpanEndpointsConfig: extraAnnouncedEndpoints
     Layer2VIPConfig: link
     LinkAliasConfig: selector
     LinkConfig: {_LINK}
+    MacVLANConfig: {_LINK} mode parent hardwareAddr
     NetworkDefaultActionConfig: ingress
+    NetworkLinkIngressConfig: destinationAddresses
     NetworkRuleConfig: portSelector ingress
     RoutingRuleConfig: src dst table action iifName oifName fwMark fwMask
     SideroLinkConfig: apiUrl uniqueToken
+    StaticEndpointsConfig: addresses hostnames
     TCPProbeConfig: interval failureThreshold endpoint timeout
     VLANConfig: {_LINK} vlanID vlanMode parent
     VRFConfig: {_LINK} hardwareAddr links table
+    VXLANConfig: {_LINK} id local group parent port learning hardwareAddr
     VethConfig: {_LINK} peer
     WireguardConfig: {_LINK} privateKey listenPort firewallMark peers
 """
@@ -145,7 +150,8 @@ _STORAGE = """
     ExistingVolumeConfig: discovery mount trim scrub
     ExternalVolumeConfig: filesystemType mount
     FilesystemScrubConfig: interval
-    FilesystemTrimConfig: interval
+    FilesystemTrimConfig: interval chunkSize chunkDelay minLength
+    InlineDataVolumeConfig: secret files
     LVMLogicalVolumeConfig: type mirrors stripes provisioning
     LVMVolumeGroupConfig: provisioning
     RAIDArrayConfig: level metadata provisioning
@@ -174,39 +180,54 @@ _DOCUMENTS = _documents(
         Impact.NOTHING: "UnattendedInstallConfig: reboot",
         Impact.MANIFESTS: """
             KubeFlannelCNIConfig: backendType backendPort backendMTU backendExtraConfig resources
+                kubeNetworkPoliciesArgs healthzPort
             KubeProxyConfig: config resources
         """,
         Impact.LIVE: f"""
             {_NETWORK} {_STORAGE}
+            CPUScalingConfig: selector governor energyPerformancePreference minFrequencyKhz maxFrequencyKhz
+            ContentLibraryConfig: backing
             DiscoveryServiceConfig: endpoint
+            DiskSMARTConfig: interval
             EtcFileConfig: mode contents
             EventSinkConfig: endpoint
             ImageVerificationConfig: rules
-            KmsgLogConfig: url
+            KmsgLogConfig: url extraTags
             OOMConfig: triggerExpression cgroupRankingExpression strictCgroupClassOrdering sampleInterval
             PCIDriverRebindConfig: targetDriver
+            SecurityProfileConfig: ignoreCtrlAltDelete
+            StoragePoolConfig: volume
+            VirtualMachineProfileConfig: machine cpu timers
+            WorkloadResourceConfig: taloscontainers virtualMachines
             WatchdogTimerConfig: device timeout
         """,
         # The Kubernetes settings become flags or files of a static pod (Talos v1.14.0-rc.1, controllers/k8s).
         Impact.SERVICE: """
             CRICustomizationConfig: content
             ContainerConfig: image entrypoint args workingDir runAs environment mounts security network resources
-                dependsOn
+                dependsOn devices lifecycle
             ExtensionServiceConfig: configFiles environment
             KubeAPIServerConfig: startupProbes
             KubeAggregatorCAConfig: acceptedCAs
             KubeAuthenticationConfig: configuration
+            KubeAuthenticationWebhookConfig: kubeconfig version cacheTTL
+            KubeAuthorizerConfig: kubeconfig
+            KubeCredentialProviderConfig: configFiles
             KubeEtcdEncryptionConfig: config
             KubeNetworkConfig: nodeCIDRMaskSizeIPv4 nodeCIDRMaskSizeIPv6
-            KubePrismConfig: tlsServerName
+            KubePrismConfig: tlsServerName readinessCheck
             KubeServiceAccountConfig: issuer.issuerURL accepted
             TimeSyncConfig: ntp.useNTS
+            VirtualMachineConfig: profile powerState cpu memory firmware disks console networking guest video
+            WorkloadResourceConfig: reserved kubepods
         """,
         # Only the boot starts sandboxd, and CRI's next start waits for it (Talos v1.14.0-rc.1, system/services/cri.go).
         # containerd and other Go services load the system's CAs once, and Talos restarts none of them for new ones.
         # Only the boot sequence mounts system volumes (v1alpha1_sequencer_tasks.go).
+        # Talos partitions the CPUs once per boot, and running pods keep their SELinux labels.
         Impact.REBOOT: """
-            SecurityProfileConfig: workloadIsolation
+            CPUPartitionConfig: init system podruntime kubepods taloscontainers virtualMachines
+            SecurityProfileConfig: workloadIsolation selinuxCategories
             TrustedRootsConfig: certificates
             VolumeConfig: mount
         """,

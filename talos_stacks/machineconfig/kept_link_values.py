@@ -10,13 +10,13 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.link_settings import INTERFACES, KIND_BY_INTERFACE_KEY
+from talos_stacks.machineconfig.link_settings import INTERFACES, KIND_BY_INTERFACE_KEY, VIRTUAL_KINDS
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, all_at
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.links import DEFAULT_MTU, vlan_name
 
 _PORT_KINDS = ("LinkConfig", "EthernetConfig")
-_CREATED_KINDS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig", "VRFConfig", "VethConfig")
+_CREATED_KINDS = (*KIND_BY_INTERFACE_KEY.values(), "VLANConfig", "VRFConfig", "VethConfig", *VIRTUAL_KINDS)
 _MTU = ("mtu",)
 _KEPT = (
     _MTU,
@@ -27,6 +27,8 @@ _KEPT = (
     ("features", "*"),
     ("rings", "*"),
     ("channels", "*"),
+    ("flowControl", "*"),
+    ("primary",),
 )
 
 
@@ -141,7 +143,8 @@ def _document_entries(config: Documents, title: str) -> Iterator[_Entry]:
         yield replace(_entry(_port(config, name), ConfigPath(title), values), is_ethernet=kind == "EthernetConfig")
     elif kind in _CREATED_KINDS:
         link = _vlan(name, get(values, "vlanID")) if kind == "VLANConfig" else _Link(name, kind)
-        yield replace(_entry(link, ConfigPath(title), values), parent=get(values, "parent") or "")
+        parent = get(values, "parent") if kind == "VLANConfig" else ""
+        yield replace(_entry(link, ConfigPath(title), values), parent=parent or "")
     if kind == "BondConfig":
         yield from (_Entry(_port(config, member), {}, is_bond_member=True) for member in get(values, "links") or ())
     elif kind == "VethConfig":

@@ -13,7 +13,12 @@ from talos_stacks.topology import Node
 from talos_stacks.topology.links import Addressed, Bond, OtherLink, SelectedPort, vlan_name
 
 INTERFACES = ("machine", "network", "interfaces")
-_ADDRESSED_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "DummyLinkConfig", "WireguardConfig")
+VIRTUAL_KINDS = ("MacVLANConfig", "VXLANConfig")
+"""The documents that create a link on a parent, without being a VLAN."""
+_ADDRESSED_KINDS = (
+    *("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "DummyLinkConfig", "WireguardConfig"),
+    *VIRTUAL_KINDS,
+)
 LINK_KINDS = (*_ADDRESSED_KINDS, "LinkAliasConfig", "DHCPv4Config", "DHCPv6Config", "Layer2VIPConfig", "VRFConfig")
 """The documents that replace machine.network.interfaces."""
 KIND_BY_INTERFACE_KEY = {

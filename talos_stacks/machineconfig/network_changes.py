@@ -27,6 +27,7 @@ NETWORK_KINDS = frozenset(
         *("DummyLinkConfig", "EthernetConfig", "HCloudVIPConfig", "KubeSpanConfig", "KubeSpanEndpointsConfig"),
         *("Layer2VIPConfig", "LinkAliasConfig", "LinkConfig", "NetworkDefaultActionConfig", "NetworkRuleConfig"),
         *("RoutingRuleConfig", "SideroLinkConfig", "VethConfig", "VLANConfig", "VRFConfig", "WireguardConfig"),
+        *("MacVLANConfig", "NetworkLinkIngressConfig", "VXLANConfig"),
     )
 )
 """The documents for links, addresses, routes and the firewall. Host names, DNS and time do not affect the Talos API."""

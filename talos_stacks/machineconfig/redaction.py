@@ -117,6 +117,8 @@ _VARIABLES = ("env", "variables")
 """The keys of environment variable maps."""
 _TEXTS = ("environment", "content", "contents")
 """The keys of NAME=value lists and of file contents."""
+_DATA_VOLUME = "InlineDataVolumeConfig"
+"""The kind whose key ``secret`` declares the names and the contents of its files secret."""
 _SECRET_DATA_KEYS = ("stringData", "data")
 
 
@@ -185,7 +187,9 @@ def marked_paths(documents: Documents) -> frozenset[DocumentPath]:
 def redact_rendered(documents: Documents, secret_paths: Collection[DocumentPath]) -> Documents:
     """Redact a config rendered from files. ``secret_paths`` holds the paths of its secrets."""
     plaintext = ((title, path) for title, path, value in _all_values(documents) if is_hidden(title, path, value))
-    return _redacted(documents, dict.fromkeys((*secret_paths, *plaintext), True))
+    volumes = (title for title, values in documents.items() if kind_of(title) == _DATA_VOLUME and values.get("secret"))
+    secret_files = ((title, ("files",)) for title in volumes)
+    return _redacted(documents, dict.fromkeys((*secret_paths, *plaintext, *secret_files), True))
 
 
 def redact_live(live: Documents, ours: Documents, known: Iterable[str] = ()) -> Documents:

@@ -37,10 +37,9 @@ class RestoredValues:
     """The last patch that has the document."""
 
     @property
-    def keeping_patch(self) -> str:
-        """The patch that brings back the deployed values, on one line."""
-        kind, _, name = self.title.partition("/")
-        patch: dict[str, Any] = {"apiVersion": V1ALPHA1_KIND, "kind": kind} | ({"name": name} if name else {})
+    def keeping_values(self) -> str:
+        """What the document in ``last_file`` needs in order to give the deployed values, on one line."""
+        patch: dict[str, Any] = {}
         for path, value in self.deployed.items():
             set_field(patch, tuple(map(str, path)), value or {"$patch": "delete"})
         return json.dumps(patch)

@@ -30,7 +30,7 @@ MANAGED_ARGUMENTS = {
         ("bootstrap-kubeconfig", "cert-dir", "config", "container-runtime", "container-runtime-endpoint", "kubeconfig")
     ),
 }
-"""The managed arguments of each component in Talos 1.10 to 1.14, from Talos's MergeDenied and deny lists."""
+"""The managed arguments of each component in Talos 1.10 to 1.15, from Talos's MergeDenied and deny lists."""
 _ADDED_IN_1_14 = {
     "apiServer": {"tls-min-version"},
     "etcd": {"feature-gates", "listen-client-http-urls", "tls-min-version", "watch-progress-notify-interval"},

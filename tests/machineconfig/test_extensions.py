@@ -25,7 +25,7 @@ def test_new_feature_driver_needs_talos_1_15():
 
 
 def with_extension(name, talos="v1.14.9"):
-    return load(raw(versions__talos=talos, images={"default": {"extensions": [name]}}))
+    return load(raw(versions__talos=talos, versions__contract="v1.14", images={"default": {"extensions": [name]}}))
 
 
 @pytest.mark.parametrize(

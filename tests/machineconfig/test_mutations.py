@@ -29,6 +29,7 @@ TESTED_ELSEWHERE = {
     *("open-port-forwards", "open-security-groups"),
     *("disk-name", "disk-twice", "etcd-second-network", "grub-only-arguments", "unusable-address"),
     *("cilium-dns", "cilium-pod-network", "cilium-ports", "cilium-services"),
+    "ipvs-modules",
     "unlike-peers",
     *("kubeprism-readiness", "trustd-key-usage"),
     "second-cni",

@@ -23,7 +23,7 @@ CASES = [
     (DEFAULT, STATE % "provider: luks2, cipher: %s", "aes-xts-plain64", "aes-xts"),
     (DEFAULT, VOLUME % "options: [%s]", "no_read_workqueue", "allow_discards"),
     (OLD, "cluster: {apiServer: {disablePodSecurityPolicy: %s}}", "true", "false"),
-    (IN_FIELDS, "cluster: {proxy: {mode: %s}}", "ipvs", "IPVS"),
+    (IN_FIELDS, "cluster: {proxy: {mode: %s}}", "iptables", "IPTABLES"),
     (DEFAULT, KUBELET % "cpuManagerPolicy: %s", "static", "Static"),
     (DEFAULT, KUBELET % "evictionHard: {%s: 1Gi}", "memory.available", "memory.free"),
     (DEFAULT, DOCUMENT % "KubeletConfig" + "extraArgs: {topology-manager-scope: %s}", "pod", "node"),

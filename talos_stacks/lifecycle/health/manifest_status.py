@@ -7,6 +7,7 @@ content stays listed under the same name. Unchanged content leaves no trace in t
 import re
 from collections.abc import Container, Sequence
 from dataclasses import replace
+from urllib.parse import unquote
 
 from talos_stacks.clients.talos import Client, decode
 from talos_stacks.clients.talos.gen.kubernetes_pb2 import ExtraManifest, ExtraManifestsConfigSpec, ManifestStatusSpec
@@ -57,6 +58,18 @@ def is_built_in(manifest_id: str) -> bool:
     return not _FROM_CONFIG.match(manifest_id)
 
 
+_URL_SECRETS = re.compile(r'(?<=://)[^/"]*@|[?#][^"]*')
+
+
+def without_url_secrets(text: str) -> str:
+    """Return a URL, or a line that quotes one, without the parts that Talos may redact: user, query and fragment."""
+    return unquote(_URL_SECRETS.sub("", text)) if "://" in text else text
+
+
+def _quotes(line: str, url: str) -> bool:
+    return f'"{without_url_secrets(url)}"' in without_url_secrets(line)
+
+
 async def manifest_faults(client: Client) -> list[Unmet]:
     """Return the manifests that a control plane has not loaded or not applied, and why. Raises TalosError."""
     return [*await unloaded_manifests(client), *await unapplied_manifests(client)]
@@ -89,7 +102,7 @@ async def unloaded_manifests(client: Client, shown: Container[str] | None = None
         name, manifest = describe_manifest(name_of(key), shown), declared.get(key)
         if manifest is None:
             unmet.append(_unmet(client, "Talos still lists a removed manifest", failure.error if failure else ""))
-        elif key in missing or not any(f'"{manifest.url}"' in message for message in progress):
+        elif key in missing or not any(_quotes(message, manifest.url) for message in progress):
             problem = f"Talos has not loaded {name if key in missing else f'the current content of {name}'}"
             unmet.append(_unmet(client, problem, _error_of(manifest, failure.error) if failure else ""))
     return sorted(unmet, key=lambda item: not item.final)
@@ -136,7 +149,7 @@ def _last_failure(log: Sequence[LogEntry], since: float) -> LogEntry | None:
 def _error_of(manifest: ExtraManifest, error: str) -> str:
     """Leave out the failed downloads of other manifests. Parse errors do not name their manifest."""
     lines = error.splitlines()
-    own = [line for line in lines if manifest.url and f'"{manifest.url}"' in line]
+    own = [line for line in lines if manifest.url and _quotes(line, manifest.url)]
     return "\n".join(own or (line for line in lines if "error updating manifests" in line))
 
 

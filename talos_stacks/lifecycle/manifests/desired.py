@@ -1,5 +1,6 @@
 """Read the desired manifests from the control planes, without those that belong to the bootstrap only."""
 
+import re
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 
@@ -8,13 +9,16 @@ from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.talos import TalosError
 from talos_stacks.clients.talos.machine_config import declared, describe_manifest, name_of
 from talos_stacks.clients.talos.pool import ClientPool
-from talos_stacks.lifecycle.health.manifest_status import is_built_in, unloaded_manifests
+from talos_stacks.lifecycle.health.manifest_status import is_built_in, unloaded_manifests, without_url_secrets
 from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, poll_until
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.machinery.releases.talos_features import has_manifest_inventory
+from talos_stacks.machinery.releases.talos_features import has_manifest_inventory, redacts_manifest_urls
 from talos_stacks.machinery.releases.versions import parse_tag
+
+_COUNTER = re.compile(r" \(\d+\)$")
+"""What Talos appends to the name of a URL that differs from an earlier one only in its redacted parts."""
 
 
 @dataclass(frozen=True)
@@ -81,16 +85,29 @@ async def _query(
         except TalosError as error:
             return Unmet(error.message, error.hint, "the node to list its manifests")
         active = declared(texts.get("v1alpha1", ""))
+        release = parse_tag(version.tag)
         names = frozenset(map(name_of, listed))
+        if release is not None and redacts_manifest_urls(release):
+            names = _with_declared_urls(names, active.manifests.keys())
         if absent := _missing_manifests(active.manifests.keys(), manifests.names, names):
             hint = f"see `talosctl -n {node.address} dmesg`; a manifest URL must be reachable and return YAML"
             return Unmet(f"missing {absent}", hint, "the node to list its manifests")
-        release = parse_tag(version.tag)
         staged = (node.name,) if declared(texts.get("persistent", "")) not in (active, declared("")) else ()
         prunes = release is not None and has_manifest_inventory(release)
         return DesiredManifests(listed, prunes, staged, shown=manifests.names | (names - active.manifests.keys()))
 
     return await poll_until(node, probe, wait_options)
+
+
+def _with_declared_urls(listed: Set[str], declared_names: Set[str]) -> frozenset[str]:
+    """Return the names with each redacted URL replaced by a declared one that it stands for."""
+    unlisted, names = sorted(declared_names - listed), set(listed)
+    for name in listed - declared_names:
+        location = without_url_secrets(_COUNTER.sub("", name))
+        if url := next((url for url in unlisted if without_url_secrets(url) == location), None):
+            unlisted.remove(url)
+            names = names - {name} | {url}
+    return frozenset(names)
 
 
 def _missing_manifests(expected: Set[str], shown: Set[str], listed: Set[str]) -> str:

@@ -28,6 +28,7 @@ from talos_stacks.machineconfig.checks import (
     firewall,
     first_match,
     interfaces,
+    kube_proxy,
     lists,
     machine,
     managed_fields,
@@ -262,6 +263,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
 STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("address-twice", addresses.check_duplicate_addresses),
     Check("disk-twice", disks.check_shared_disks, scope="node"),
+    Check("ipvs-modules", kube_proxy.check_ipvs_modules),
     Check("kubeprism-readiness", control_plane_needs.check_kubeprism_readiness),
     Check(takeover.UNLIKE_PEERS, takeover.check_setup_of_peers, warning=True),
     Check(cni.PORTS, cni.check_cilium_ports, scope="cluster"),

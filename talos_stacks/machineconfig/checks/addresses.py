@@ -13,18 +13,21 @@ from typing import Any
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig.addresses import parse_interface
 from talos_stacks.machineconfig.final_config import FinalConfig, is_sample
-from talos_stacks.machineconfig.link_settings import INTERFACES, LinkSettings, link_settings
+from talos_stacks.machineconfig.link_settings import INTERFACES, VIRTUAL_KINDS, LinkSettings, link_settings
 from talos_stacks.machineconfig.paths import MAIN, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.rules.network import is_reserved_in
 
 _WITHOUT_UPLINK = ("DummyLinkConfig", "WireguardConfig", "VethConfig")
-_UPLINKS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "DHCPv4Config", "DHCPv6Config")
+_UPLINKS = (
+    *("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "DHCPv4Config", "DHCPv6Config"),
+    *VIRTUAL_KINDS,
+)
 _PLATFORM_INSTALLER = re.compile(r"/(?!metal-)[\w-]+-installer\b")
 """The Image Factory's installer for a platform that can configure the network through its metadata."""
 _DEVICES = ("machine", "network", "interfaces", "*")
-_LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig")
+_LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig", *VIRTUAL_KINDS)
 _DHCP_KINDS = ("DHCPv4Config", "DHCPv6Config")
 _SERVER_PATHS = (("machine", "network", "nameservers", "*"), ("machine", "time", "servers", "*"))
 _HOST_ENTRIES = ("machine", "network", "extraHostEntries", "*")

@@ -8,6 +8,7 @@ from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, defects_of
+from talos_stacks.machinery.releases.talos_features import waits_for_extension_files
 from talos_stacks.topology.images import EXTENSIONS
 
 _FROM_RELEASE_TABLES = ("argument-conflict", "etcd-image", "own-argument")
@@ -37,7 +38,9 @@ _NEEDS_SERVICE_CONFIG = (
     "tailscale",
     "zerotier",
 )
-"""Extensions whose service (of the same name) waits for a config, as of siderolabs/extensions 1.10 to 1.14."""
+"""Extensions whose service (of the same name) waits for a config, as of siderolabs/extensions 1.10 to 1.15."""
+EXTENSION_FILES = {"multipath-tools": ("multipath.conf",), "nfs-server": ("exports", "netconfig")}
+"""The files in /etc that the service of an extension waits for."""
 LONGHORN_EXTENSIONS = ("siderolabs/iscsi-tools", "siderolabs/util-linux-tools")
 """They have iscsiadm and fstrim. Source: "Talos Linux Support" in the documentation of Longhorn 1.12."""
 _NEEDS_MODULE = {
@@ -98,6 +101,12 @@ def check_extension_configs(final: FinalConfig) -> Iterator[Finding]:
         if image.has(extension) and extension not in configured:
             message = f"siderolabs/{extension} in image {final.node.image} has no configuration"
             hint = f"add a patch with an ExtensionServiceConfig named {extension}, or remove the extension"
+            yield final.finding(f"{message}, so the node will not finish booting", hint)
+    files = {document.name for document in final.configuration.of_kind("EtcFileConfig")}
+    for extension, needed in EXTENSION_FILES.items() if waits_for_extension_files(final.talos) else ():
+        if image.has(extension) and (missing := [name for name in needed if name not in files]):
+            message = f"siderolabs/{extension} in image {final.node.image} waits for {join_names(missing)} in /etc"
+            hint = "add a patch with an EtcFileConfig of each such name, or remove the extension"
             yield final.finding(f"{message}, so the node will not finish booting", hint)
     # A module such as nvidia_uvm loads the one that it depends on.
     loaded = {re.split("[-_]", name)[0] for _, _, name in final.all_at("machine", "kernel", "modules", "*", "name")}

@@ -21,6 +21,7 @@ from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Path, join_names
 from talos_stacks.machineconfig.checks.files import component_files
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
+from talos_stacks.machineconfig.containerd import ignored_server_settings
 from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, as_plain, rewrite_patch
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
@@ -29,7 +30,11 @@ from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import has_encoded_placeholder, has_placeholder
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.pem import blocks_problem
-from talos_stacks.machinery.releases.talos_features import reads_newer_toml, uses_hostname_document
+from talos_stacks.machinery.releases.talos_features import (
+    reads_newer_toml,
+    uses_containerd_config_4,
+    uses_hostname_document,
+)
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode, SequenceNode
@@ -287,7 +292,10 @@ def check_ignored_settings(final: FinalConfig) -> Iterator[Finding]:
     if any(settings.get("version") in (1, 2) for settings in all_settings):
         return  # containerd converts the merged file
     for title, path, settings in parts:
-        if moves := dict(_misplaced(settings, all_settings)):
+        moves = dict(_misplaced(settings, all_settings))
+        if uses_containerd_config_4(final.talos):
+            moves |= ignored_server_settings(settings, all_settings)
+        if moves:
             message = f"containerd can ignore {join_names(list(moves))} in this place"
             hint = "set " + join_names([f"{place[-1]} under {_table(place)}" for place in moves.values()])
             yield final.finding(message, hint, title=title, path=path)

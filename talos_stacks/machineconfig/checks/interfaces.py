@@ -8,7 +8,7 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.addresses import parse_address
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, INTERFACES, KIND_BY_INTERFACE_KEY
+from talos_stacks.machineconfig.link_settings import DEFAULT_METRIC, INTERFACES, KIND_BY_INTERFACE_KEY, VIRTUAL_KINDS
 from talos_stacks.machineconfig.model import Entry
 from talos_stacks.machineconfig.paths import Path, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
@@ -20,7 +20,10 @@ _PHYSICAL_LINK_KINDS = ("LinkConfig", "DHCPv4Config", "DHCPv6Config")
 _LINK_NAME_KEYS = {**dict.fromkeys(_PHYSICAL_LINK_KINDS, "name"), "VLANConfig": "parent", "Layer2VIPConfig": "link"}
 """The key with which a document refers to a link that it does not create."""
 _MAC_KEYS = (("hardwareAddr",), ("permanentAddr",))
-_LOGICAL_LINK_KINDS = ("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig")
+_LOGICAL_LINK_KINDS = (
+    *("VLANConfig", "BondConfig", "BridgeConfig", "DummyLinkConfig", "WireguardConfig", "VRFConfig"),
+    *VIRTUAL_KINDS,
+)
 """Documents that create a link with the document's name."""
 _DEVICES = ("machine", "network", "interfaces", "*")
 _Mtu = tuple[int, str, Path]

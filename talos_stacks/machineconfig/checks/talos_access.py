@@ -79,7 +79,8 @@ def check_authenticator(final: FinalConfig) -> Iterator[Finding]:
     arguments = final.find("cluster", "apiServer", "extraArgs") or {}
     documents = final.configuration.of_kind("KubeAuthenticationConfig")
     has_issuer = any(get(document.values, "configuration", "jwt") for document in documents)
-    if not has_issuer and not any(name in arguments for name in _AUTHENTICATORS):
+    has_webhook = bool(final.configuration.of_kind("KubeAuthenticationWebhookConfig"))
+    if not has_issuer and not has_webhook and not any(name in arguments for name in _AUTHENTICATORS):
         message = "applies only to the groups in client certificates, because the API server has no identity provider"
         yield Finding.at(("talosAccess",), NOTHING, message, "set apiServer.oidc")
 

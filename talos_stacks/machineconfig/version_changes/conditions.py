@@ -5,12 +5,15 @@ new search domains and mount options until they are recreated, and a node withou
 So such choices are copied into the old config. The caller finds out whether the old version accepts the result.
 """
 
-import re
+import tomllib
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any
 
+from talos_stacks.core import limits
+from talos_stacks.machineconfig.containerd import ignored_server_settings
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet
 from talos_stacks.machineconfig.link_settings import LINK_KINDS, link_settings
@@ -33,7 +36,7 @@ NRI_FOLDERS = ("/var/run/nri", "/run/nri")
 NRI_PLUGIN = "io.containerd.nri.v1.nri"
 _ETCD_CLIENT_PORT, _ETCD_HTTP_PORT = 2379, 2383
 _KEEP_DEFAULT_DHCP = ("LinkAliasConfig", "Layer2VIPConfig")
-_SERVER_SECTION = re.compile(r"^\s*\[(?:grpc|metrics)\]", re.MULTILINE)
+_KUBELET_CONFIG = ("machine", "kubelet", "extraConfig")
 _MAIN = (V1ALPHA1_KIND, "")
 
 
@@ -54,8 +57,30 @@ def has_default_lockdown(final: FinalConfig) -> bool:
     return final.topology.image_of(final.node).secure_boot and lacks_kernel_argument(final, "lockdown")
 
 
-def has_nonfree_nvidia_lts(final: FinalConfig) -> bool:
-    return final.topology.image_of(final.node).has("nonfree-kmod-nvidia-lts")
+def enforces_selinux(final: FinalConfig) -> bool:
+    return "enforcing=1" in final.topology.image_of(final.node).extra_kernel_args
+
+
+def has_extension(final: FinalConfig, name: str) -> bool:
+    return final.topology.image_of(final.node).has(name)
+
+
+def has_document(final: FinalConfig, kind: str) -> bool:
+    return bool(final.configuration.of_kind(kind))
+
+
+def has_container_with_image_user(final: FinalConfig) -> bool:
+    return any(not document.values.get("runAs") for document in final.configuration.of_kind("ContainerConfig"))
+
+
+def has_default_image_collection(final: FinalConfig) -> bool:
+    keys = ("imageGCHighThresholdPercent", "imageGCLowThresholdPercent")
+    return all(final.find(*_KUBELET_CONFIG, key) is None for key in keys)
+
+
+def reserves_no_memory(final: FinalConfig) -> bool:
+    reserved = final.find(*_KUBELET_CONFIG, "systemReserved")
+    return bool(reserved) and get(reserved, "memory") is None
 
 
 def has_nvidia_toolkit(final: FinalConfig) -> bool:
@@ -140,26 +165,19 @@ def has_default_nri(final: FinalConfig) -> bool:
     return all(NRI_PLUGIN not in part for part in _containerd_parts(final))
 
 
-def has_moved_containerd_section(final: FinalConfig) -> bool:
-    """Return whether a part of containerd's config has a section that version 4 of that config ignores."""
-    return any(_SERVER_SECTION.search(part) for part in _containerd_parts(final))
+def has_moved_containerd_setting(final: FinalConfig) -> bool:
+    """Return whether a part of containerd's config has a setting that version 4 of that config ignores."""
+    parts = []
+    for text in _containerd_parts(final):
+        with suppress(ValueError):  # a check reports the syntax
+            parts.append(limits.parse_nested(tomllib.loads, text))
+    return any(any(ignored_server_settings(part, parts)) for part in parts)
 
 
 def uses_flex_volume_folder(final: FinalConfig) -> bool:
     manifests = final.all_at("cluster", "inlineManifests", "*", "contents")
     mounts = final.all_at("machine", "kubelet", "extraMounts", "*", "source")
     return any(FLEX_VOLUME_FOLDER in value for _, _, value in (*manifests, *mounts))
-
-
-def runs_ipvs_proxy(control_plane: FinalConfig) -> bool:
-    """Return whether kube-proxy runs in IPVS mode. Only the config of a control plane node says so."""
-    proxy = control_plane.find("cluster", "proxy") or {}
-    modes = (proxy.get("mode"), get(proxy, "extraArgs", "proxy-mode"))
-    return not proxy.get("disabled") and "ipvs" in modes
-
-
-def lacks_ipvs_module(final: FinalConfig) -> bool:
-    return all(module["name"] != "ip_vs" for module in final.find("machine", "kernel", "modules") or ())
 
 
 def _containerd_parts(final: FinalConfig) -> Iterator[str]:

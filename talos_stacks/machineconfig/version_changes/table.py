@@ -1,4 +1,4 @@
-"""The changes of behavior that each Talos minor version brings to an upgraded node. Covers Talos 1.10 to 1.14.
+"""The changes of behavior that each Talos minor version brings to an upgraded node. Covers Talos 1.10 to 1.15.
 
 The rows come from Talos's release notes (hack/release.toml) and source. A comment names the source of each, at the tag
 of that version. The change rules and checks reject what would keep a component from starting, so that is not listed.
@@ -17,14 +17,13 @@ from talos_stacks.machinery.releases.versions import Contract
 NO_SEARCH_DOMAINS = "{apiVersion: v1alpha1, kind: ResolverConfig, searchDomains: {domains: []}}"
 TIME_SERVER_NTS = "time-server-nts"
 INSECURE_MOUNT = "mount: {secure: false}"
-# When Talos merges two documents of a volume, it erases the selector and the size unless the later one repeats them.
+# Before v1.14.5, Talos erases the selector and the size of a volume unless a later document repeats them.
 _INSECURE_VOLUME = (
     '{% if "NAME" in facts.volumes %}{% set it = facts.volumes["NAME"] %}'
     '{apiVersion: v1alpha1, kind: UserVolumeConfig, name: "NAME", ' + INSECURE_MOUNT + ","
     " provisioning: {diskSelector: {match: {{ facts.disk_expression(it.disk) | flow }} },"
     " minSize: {{ it.volume.min_size }} } }{% endif %}"
 )
-_IPVS_MODULES = ("ip_vs", "ip_vs_rr", "ip_vs_wrr", "ip_vs_lc", "ip_vs_sh", "ip_vs_mh", "xt_ipvs")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -37,8 +36,6 @@ class VersionChange:
     """The condition in words, for the guide."""
     applies: Callable[[FinalConfig], bool]
     """Whether the change affects a node whose config makes no choice. The config has placeholders for secrets."""
-    in_cluster: Callable[[FinalConfig], bool] | None = None
-    """A further condition for all nodes, which the config of a control plane node must meet."""
     effect: str
     breaks: bool = False
     """Whether an affected node is not upgraded until the user chooses. Any other change is a warning."""
@@ -262,6 +259,16 @@ _TALOS_1_14 = (
         effect="Flannel writes its forwarding and masquerading rules with nftables instead of iptables, on all nodes",
         advice="before the upgrade, update any rules or tools that rely on Flannel's iptables chains",
     ),
+    # storage/multipath-tools/multipathd.yaml in siderolabs/extensions. Only the notes of Talos 1.15 mention it.
+    VersionChange(
+        id="multipath-config",
+        breaks=True,
+        affects="Nodes with the extension `multipath-tools`",
+        applies=partial(conditions.has_extension, name="multipath-tools"),
+        effect="the boot waits for /etc/multipath.conf from an EtcFileConfig, which the older Talos cannot store",
+        advice="remove the extension for this upgrade, and add it again in the next update, with an EtcFileConfig"
+        " named multipath.conf",
+    ),
     # SecureBootArgs in pkg/machinery/kernel/kernel.go of v1.14.1
     VersionChange(
         id="kernel-lockdown",
@@ -273,32 +280,64 @@ _TALOS_1_14 = (
     ),
 )
 
-# Talos's own notes for the final release were not available, so the list may be incomplete.
 _TALOS_1_15 = (
-    # hack/release.toml and hack/modules-amd64.txt on the main branch of August 2026
-    VersionChange(
-        id="ipvs-modules",
-        breaks=True,
-        affects="Nodes that do not load `ip_vs`, if kube-proxy runs in IPVS mode",
-        applies=conditions.lacks_ipvs_module,
-        in_cluster=conditions.runs_ipvs_proxy,
-        effect="IPVS is a set of kernel modules that Talos does not load, but kube-proxy needs them",
-        patch=f"{{machine: {{kernel: {{modules: [{', '.join(f'{{name: {name}}}' for name in _IPVS_MODULES)}]}}}}}}",
-    ),
-    # The release notes of v1.15.0-alpha.0
+    # hack/cri-containerd.toml
     VersionChange(
         id="containerd-config-version",
-        affects="Nodes whose containerd config has the section `[metrics]` or `[grpc]`",
-        applies=conditions.has_moved_containerd_section,
-        effect="containerd reads its config as version 4, which ignores the sections [metrics] and [grpc]",
-        advice="move their keys to the plugin sections that Talos's release notes name, together with the upgrade",
+        affects="Nodes whose containerd config has `[metrics]`, `[grpc]`, `[ttrpc]`, or a socket in `[debug]`",
+        applies=conditions.has_moved_containerd_setting,
+        effect="containerd reads its config as version 4, which ignores the settings of its servers at the top level",
+        advice="move them to the plugin sections that `talos-stacks check` names, together with the upgrade",
+    ),
+    # controllers/k8s/kubelet_spec.go
+    VersionChange(
+        id="image-gc-thresholds",
+        affects="Nodes whose kubelet config sets neither threshold for the garbage collection of images",
+        applies=conditions.has_default_image_collection,
+        effect="the kubelet deletes unused images when /var is 75% full instead of 85%",
+        advice="to keep more images, set `imageGCHighThresholdPercent: 85` and `imageGCLowThresholdPercent: 80` in the"
+        " kubelet's config",
+    ),
+    VersionChange(
+        id="reserved-memory",
+        affects="Nodes whose kubelet config has `systemReserved` without `memory`",
+        applies=conditions.reserves_no_memory,
+        effect="the kubelet reserves 512 MiB of memory on a control plane node and 384 MiB on a worker, so fewer pods"
+        " fit",
+        advice="to choose the amount, add `memory` to `systemReserved`",
+    ),
+    # hack/release.toml, as are the next two
+    VersionChange(
+        id="bgp-route-metric",
+        affects="Nodes with a BGPInstanceConfig",
+        applies=partial(conditions.has_document, kind="BGPInstanceConfig"),
+        effect="learned routes get the metric 20, so an IPv4 route without a metric wins over them, and they win over"
+        " an IPv6 route with the default metric",
+        advice="before the upgrade, check the metrics of other routes to the same destinations",
+    ),
+    VersionChange(
+        id="container-user",
+        affects="Nodes with a ContainerConfig without `runAs`",
+        applies=conditions.has_container_with_image_user,
+        effect="a container whose image names its user instead of a number does not start, where it ran as root",
+        advice="for such an image, set `runAs` in the ContainerConfig",
+    ),
+    VersionChange(
+        id="selinux-kubernetes-folder",
+        breaks=True,
+        affects="Nodes that enforce SELinux, if a pod mounts /etc/kubernetes",
+        applies=conditions.enforces_selinux,
+        host_paths=("/etc/kubernetes",),
+        needs_pod=True,
+        effect="SELinux keeps even privileged pods from reading /etc/kubernetes",
+        advice="remove that mount, in an update before the upgrade",
     ),
     # The release notes of siderolabs/extensions v1.15.0
     VersionChange(
         id="nvidia-open-driver",
         breaks=True,
         affects="Nodes with the extension `nonfree-kmod-nvidia-lts`",
-        applies=conditions.has_nonfree_nvidia_lts,
+        applies=partial(conditions.has_extension, name="nonfree-kmod-nvidia-lts"),
         effect="the Image Factory installs NVIDIA's open LTS driver in place of the proprietary one, and that driver"
         " supports no GPU older than Turing",
         advice="check the node's GPU before the upgrade, and keep a node with an older one on Talos 1.14",
@@ -311,6 +350,7 @@ VERSION_CHANGES: Mapping[Contract, tuple[VersionChange, ...]] = {
     Contract(1, 13): _TALOS_1_13,
     Contract(1, 14): _TALOS_1_14,
     Contract(1, 15): _TALOS_1_15,
+    Contract(1, 16): (),  # untested, so its changes are not known
 }
 """The changes of each minor version that a supported one can be upgraded to."""
 

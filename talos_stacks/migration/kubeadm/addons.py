@@ -9,11 +9,12 @@ from typing import Any
 from talos_stacks.clients.kubernetes.addons import KubeVipSettings, read_kube_vip
 from talos_stacks.findings import join_names
 from talos_stacks.machineconfig.checks.boot_image import LONGHORN_EXTENSIONS
+from talos_stacks.machineconfig.checks.kube_proxy import IPVS_MODULES
 from talos_stacks.machineconfig.cilium import CONFIG_MAP
 from talos_stacks.machineconfig.ingress import add_cilium_ports, default_cni_ports
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.configuration import ClusterConfiguration
-from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
+from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, NODES, ConversionBuilder
 from talos_stacks.migration.kubeadm.objects import COREFILE, Object
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.yaml_writer import Commented
@@ -239,6 +240,9 @@ def _convert_kube_proxy(existing: SourceCluster, out: ConversionBuilder) -> None
         if path == ("mode",):
             out.patch(CONTROL_PLANES, ("cluster", "proxy", "mode"), value)
             out.carry(location, text, "cluster.proxy.mode, used once Talos manages kube-proxy")
+            if value == "ipvs":
+                note = "kube-proxy needs these modules, which Talos does not load by itself."
+                out.patch(NODES, ("machine", "kernel", "modules"), [{"name": name} for name in IPVS_MODULES], note)
         elif path == ("clusterCIDR",) and _is_pod_subnet(text, config):
             out.carry(location, text, "network.podSubnets in the stack file")
         elif flag := _FLAGS.get(path):

@@ -20,6 +20,8 @@ _KINDS = {
     "BondConfig": "bond",
     "BridgeConfig": "bridge",
     "DummyLinkConfig": "dummy",
+    "MacVLANConfig": "macvlan",
+    "VXLANConfig": "vxlan",
     "VethConfig": "veth",
     "VLANConfig": "vlan",
     "VRFConfig": "vrf",

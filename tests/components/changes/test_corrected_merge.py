@@ -1,10 +1,12 @@
 """A deployed config gains the values that Talos's earlier merge lost."""
 
+import json
 import re
 import shutil
 from itertools import count
 
 import pytest
+import yaml
 from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.changes.disks import check_restored_values
 
@@ -24,10 +26,9 @@ def plan(tmp_path):
     """A function that plans a stack in which two patches set the provisioning of the worker's /var."""
     numbers = count()
 
-    def make(talos, later=LIMIT, first=DISK, last=""):
+    def make(talos, later=LIMIT, first=DISK):
         head = "apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nprovisioning: "
         files = {"all/80-disk.yaml": head + first, "worker/81-size.yaml": head + later}
-        files |= {"worker/82-keep.yaml": last} if last else {}
         root = write(shutil.copytree(PATCHES, tmp_path / str(next(numbers))), files)
         versions = {"talos": talos, "kubernetes": "v1.34.1", "contract": "v1.13"}
         return make_plan(raw(**BARE_METAL, versions=versions), patches=root)
@@ -50,7 +51,7 @@ def test_upgrade_that_restores_the_selector_says_so_and_asks_for_no_wipe(plan):
     (warning,) = warnings(upgrade)
     assert warning.startswith("patches/all/80-disk.yaml:4") and "w1" in warning and "cp1" not in warning
     assert "gets provisioning.diskSelector.match and provisioning.minSize from the patches" in warning
-    assert "nothing is erased or moved" in warning and "after patches/worker/81-size.yaml" in warning
+    assert "nothing is erased or moved" in warning and "of patches/worker/81-size.yaml" in warning
 
     texts = worker(old).text, worker(new).text
     impacts = {effect.impact for effect in effects_of_texts(*texts, 14) if "EPHEMERAL" in effect.subject}
@@ -64,7 +65,8 @@ def test_upgrade_that_restores_the_selector_says_so_and_asks_for_no_wipe(plan):
 def test_advised_patch_keeps_the_deployed_volume_config(plan, before, after, later):
     old = plan(before, later)
     (finding,) = check_restored_values(change(old, plan(after, later)))
-    kept = plan(after, later, last=re.search(r"put `(.*?)`", finding.hint)[1])
+    advised = yaml.safe_load(re.search(r"also set `(.*?)`", finding.hint)[1])["provisioning"]
+    kept = plan(after, json.dumps(yaml.safe_load(later) | advised))
     assert list(check_restored_values(change(old, kept))) == [] and kept.warnings == old.warnings
     assert worker(kept).documents["VolumeConfig/EPHEMERAL"] == worker(old).documents["VolumeConfig/EPHEMERAL"]
 

@@ -71,7 +71,17 @@ def patched(text, file=PATCH, **keys):
     return Stack(keys, {file: text})
 
 
-IPVS = {"network__cni": "flannel", "network__kubeProxy": True}
+def kubelet(**config):
+    return patched(document("KubeletConfig", config=config))
+
+
+def container(**values):
+    return patched(document("ContainerConfig", name="a", image="example.net/app:1", **values))
+
+
+MULTIPATH = document("EtcFileConfig", name="multipath.conf", contents="defaults {}")
+PEER = {"address": "192.168.1.1", "peerASN": 2}
+FLANNEL = {"network__cni": "flannel", "network__kubeProxy": True}
 CASES = {
     "ptrace-scope": (Stack(), BOTH, patched("machine: {sysctls: {kernel.yama.ptrace_scope: '2'}}")),
     "protected-files": (
@@ -104,14 +114,27 @@ CASES = {
     ),
     "containerd-nri": (Stack(), BOTH, patched(containerd('[plugins."io.containerd.nri.v1.nri"]\ndisable = false'))),
     "icmp-redirects": (Stack(), BOTH, patched(ROWS["icmp-redirects"].patch.replace('"1"', '"0"'))),
-    "flannel-nftables": (Stack(IPVS), CONTROL_PLANE, Stack()),
+    "flannel-nftables": (Stack(FLANNEL), CONTROL_PLANE, Stack()),
+    "multipath-config": (
+        patched(MULTIPATH, images__default={"extensions": ["siderolabs/multipath-tools"]}),
+        BOTH,
+        Stack(),
+    ),
     "kernel-lockdown": (
         image(secureBoot=True),
         BOTH,
         image(secureBoot=True, extraKernelArgs=["lockdown=confidentiality"]),
     ),
-    "ipvs-modules": (patched(document("KubeProxyConfig", mode="ipvs"), CONTROL_PLANE_PATCH, **IPVS), BOTH, Stack(IPVS)),
-    "containerd-config-version": (patched(containerd('[metrics]\naddress = ":11234"')), BOTH, Stack()),
+    "containerd-config-version": (
+        patched(containerd('[debug]\naddress = "/run/a.sock"')),
+        BOTH,
+        patched(containerd('[debug]\nlevel = "debug"')),
+    ),
+    "image-gc-thresholds": (Stack(), BOTH, kubelet(imageGCHighThresholdPercent=85)),
+    "reserved-memory": (kubelet(systemReserved={"cpu": "1"}), BOTH, kubelet(systemReserved={"memory": "1Gi"})),
+    "bgp-route-metric": (patched(document("BGPInstanceConfig", name="a", localASN=1, neighbors=[PEER])), BOTH, Stack()),
+    "container-user": (container(), BOTH, container(runAs={"uid": 1})),
+    "selinux-kubernetes-folder": (image(extraKernelArgs=["enforcing=1"]), BOTH, Stack()),
     "nvidia-open-driver": (
         image(extensions=["siderolabs/nonfree-kmod-nvidia-lts"]),
         BOTH,
@@ -141,7 +164,9 @@ def upgrade(tmp_path):
         plan = make_plan(cluster, patches=write(root, stack.files))
         state = read_state(deployed_resources(plan, talos=running or RELEASES[minor - 1]))
         names = {node.name for node in plan.topology.nodes}
-        observed = Observations(host_paths=NRI_POD, not_kept=dict.fromkeys(ROWS, names))
+        observed = Observations(
+            host_paths=NRI_POD | {"/etc/kubernetes": ["default/agent"]}, not_kept=dict.fromkeys(ROWS, names)
+        )
         return StackChange(state, plan, PLATFORM, observed=observed)
 
     return change

@@ -19,11 +19,12 @@ from talos_stacks.lifecycle.manifests.spec import Manifests
 from talos_stacks.lifecycle.node.spec import NodeRef
 from tests.documents import document
 from tests.simulator.machine.lab import running, until
+from tests.versions import CONTRACT_1_14, CONTRACT_1_15, DEFAULT
 
 pytestmark = pytest.mark.slow
 
 WAIT_OPTIONS = WaitOptions(timeout=30)
-URL = "cluster: {extraManifests: ['https://m.example/a.yaml?t=hunter2']}"
+URL = "cluster: {extraManifests: ['https://m.example/hunter2/a.yaml']}"
 """A manifest that is named by its URL, which only the v1alpha1 field can declare."""
 APPLIER = "k8s.ManifestApplyController"
 INVALID = 'error creating /v1/Secret/a: Secret "a" is invalid: type: Invalid value: "hunter2": field is immutable'
@@ -59,14 +60,29 @@ class Node:
 
 
 @pytest.fixture
-async def node(tmp_path):
+async def node(request, tmp_path):
     """A control plane that lists manifests. It is never bootstrapped, so it needs no Kubernetes programs."""
     async for lab in running(tmp_path):
+        lab.use(getattr(request, "param", DEFAULT))
         node = Node(lab, await lab.in_maintenance("cp1", 11, platform="nocloud"))
         await node.apply()
         await until(lambda machine=node.simulated: machine.session and machine.session.etcd, "the node to boot")
         lab.simulation.kubernetes = Path("unused")
         yield node
+
+
+@pytest.mark.parametrize(
+    ("node", "name"),
+    [(CONTRACT_1_14, "https://me:x@m.example/a?v=2"), (CONTRACT_1_15, "https://REDACTED@m.example/a?v=REDACTED (2)")],
+    indirect=["node"],
+)
+async def test_manifests_that_are_named_by_urls_with_secrets_are_found_and_not_shown(node, name):
+    await node.apply("cluster: {extraManifests: ['https://me:x@m.example/a?v=1', 'https://me:x@m.example/a?v=2']}")
+    async with WAIT_OPTIONS.client_pool(node.lab.credentials()) as client_pool:
+        desired = await read_desired_manifests(Manifests((node.machine,), {}, 30), client_pool, WAIT_OPTIONS)
+    assert f"99-{name}" in desired.manifests
+    assert "m.example" not in desired.display_name(f"99-{name}")
+    assert await node.problems() == []
 
 
 async def test_failed_download_under_the_same_name_fails_until_reverted(node):

@@ -4,11 +4,13 @@ from types import SimpleNamespace
 
 import pytest
 
+from talos_stacks.clients.talos.gen.resources_pb2 import VolumeStatusSpec
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core.errors import OperationError
 from tests.lifecycle.node.outages import NEW_VERSION, leftovers, run
 from tests.lifecycle.talos_upgrade.kills import killed
 from tests.memory_cluster.machine import VERSION
+from tests.simulator.machine.devices import volume
 
 pytestmark = pytest.mark.slow
 
@@ -36,6 +38,21 @@ async def test_full_disk_fails_the_installer_without_a_reboot(memory):
     memory.handlers["Install"] = install
     memory.changes.clear()
     await assert_succeeds(memory, "w1")
+
+
+@pytest.mark.parametrize("version", ["v1.14.8", "v1.14.9"])
+async def test_tpm_volume_without_a_disk_stops_an_upgrade_to_a_release_that_waits_for_it(memory, version):
+    encryption = {"provider": "luks2", "keys": [{"slot": 0, "tpm": {}}]}
+    memory["w1"].config = volume("keys", "false", encryption=encryption)
+    status = VolumeStatusSpec(phase="FAILED", error_message="no disks matched selector for volume")
+    memory["w1"].resources["VolumeStatuses"] = {"u-keys": status}
+    target = {"version": version, "image": f"registry.example.net/installer:{version}", "timeout": 4}
+    if version == "v1.14.9":
+        await assert_fails(memory, "w1", "not upgraded, because volume u-keys has a TPM key and finds no", **target)
+        assert memory.changes == []
+        status.error_message = "the TPM is locked"  # which the reboot repairs
+    await run(memory, "upgrade", "w1", **target)
+    assert memory["w1"].version == version
 
 
 async def test_node_that_never_comes_back_times_out(memory):
