@@ -58,6 +58,7 @@ _FORMATS = {
     "prefix": "192.0.2.{}/32",
     "mac": '"02:00:00:00:0{:03x}"',
     "duration": "{}s",
+    "octalmode": "0o{:o}",
     "url": '"https://192.0.2.{}"',
     "base64": '"{:04}"',
     **dict.fromkeys(("bytes", "oldbytes", "size", "oldsize", "disksize", "diskcondition"), "{}GiB"),

@@ -26,7 +26,9 @@ _MARK = re.compile(r"<secret [\w-]+>")
 _PEM_START = "-----BEGIN "
 _PEM_BLOCK = re.compile(rf"\|\n( +)({_PEM_START}.*(?:\n\1.+)*)")
 """A certificate or key as documents store it: a PEM block scalar rather than base64."""
-_UNQUOTED = frozenset(("bool", "int", "int32", "uint", "uint8", "uint16", "uint32", "uint64", "filemode", "ports"))
+_UNQUOTED = frozenset(
+    ("bool", "int", "int32", "uint", "uint8", "uint16", "uint32", "uint64", "filemode", "octalmode", "ports")
+)
 """The scalar types that Talos cannot decode from a quoted string."""
 _NUMBER = re.compile(r"[-+]?[0-9][0-9xob_]*|true|false")
 _MAX_QUOTE_DEPTH = 9

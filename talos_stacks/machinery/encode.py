@@ -122,7 +122,7 @@ def _encode_value(kind: Type, value: Any, release: Release) -> Any:
     if value is None:
         return None
     if isinstance(kind, Struct):
-        if kind.name == "ContainerDependency" and "condition" not in value:
+        if kind.name == "container.ContainerDependency" and "condition" not in value:
             return value.get("name", "")
         return {} if _is_omitted(kind, value) else encode(kind, value, release)
     if isinstance(kind, Scalar):

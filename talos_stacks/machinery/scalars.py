@@ -246,7 +246,7 @@ KINDS: dict[str, Kind] = {
     "uint": Kind(_read_integer(0, 2**64 - 1), 0, as_text=False),
     "int32": Kind(_read_integer(-(2**31), 2**31 - 1), 0, as_text=False),
     **{f"uint{bits}": Kind(_read_integer(0, 2**bits - 1), 0, as_text=False) for bits in (8, 16, 32, 64)},
-    "duration": Kind(_read_duration, as_text=False),
+    "duration": Kind(_read_duration, serialize=lambda text: text or "0s", as_text=False),
     "cel": Kind(text_of, always_overwritten=True),
     "bytes": Kind(_read_bytes, always_overwritten=True),
     "size": Kind(_read_size),

@@ -3,7 +3,17 @@
 import re
 from collections.abc import Iterator
 
-from talos_stacks.machinery.checks import kubernetes, network, system, volumes
+from talos_stacks.machinery.checks import (
+    containers,
+    hypervisor,
+    kubernetes,
+    links,
+    network,
+    system,
+    volumes,
+    webhooks,
+    workload_resources,
+)
 from talos_stacks.machinery.checks.cluster import check_cluster, check_cni
 from talos_stacks.machinery.checks.cross_document import check_conflicts, check_cross_document
 from talos_stacks.machinery.checks.devices import check_kubespan, check_network
@@ -16,7 +26,7 @@ from talos_stacks.machinery.releases.talos_features import checks_kubernetes_ver
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import get
 
-_CHECK_MODULES = (volumes, network, system, kubernetes)
+_CHECK_MODULES = (volumes, network, links, system, containers, hypervisor, workload_resources, kubernetes, webhooks)
 _CHECKS = {kind: check for module in _CHECK_MODULES for kind, check in module.CHECKS.items()}
 _WITH_IMAGES = (
     "KubeAPIServerConfig",

@@ -66,6 +66,7 @@ _VALUES_BY_TYPE: dict[str, list[Any]] = {
     "disksize": ["10GB", "1TiB"],
     "diskcondition": [">= 10GB", "< 1TB", "== 5GB"],
     "filemode": [0o644, "0o600", 420],
+    "octalmode": ["0o2770", 420],
     "base64": ["aGVsbG8=", "LS0t"],
     "address": ["192.168.1.121", "192.168.1.120", "10.0.0.1", "fd00::1"],
     "prefix": ["192.168.1.0/24", "10.0.0.1/32", "fd00::/64"],

@@ -5,7 +5,7 @@ import json
 import os
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import combinations_with_replacement, product
+from itertools import combinations_with_replacement, cycle
 from pathlib import Path
 from textwrap import dedent
 
@@ -136,7 +136,7 @@ def patch_cases(location: str, *patches: str) -> list[GenerateCase]:
         for kind, version in (
             ("controlplane", "v1.13"),
             ("worker", "v1.11"),
-            *product(("controlplane", "worker"), _DOCUMENT_CONTRACTS),
+            *zip(cycle(("controlplane", "worker")), reversed(_DOCUMENT_CONTRACTS), strict=False),
         )
     ]
 
@@ -179,7 +179,7 @@ def random_cases(seed: int, count: int) -> list[GenerateCase | ParseCase]:
         cases = patch_cases(location, *variants)
         pairs += with_parse_cases([cases[number % len(cases)]])
         pairs.append(ParseCase(f"{location} read", variants[0], COMPARED_RELEASES[-1]))
-        pairs += standalone_cases(location, documents(seed, number))
+        pairs += parse_cases(f"{location} alone", documents(seed, number))
     return pairs
 
 

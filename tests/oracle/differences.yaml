@@ -80,3 +80,8 @@
       machine: {nodeLabels: {2024-01-01: a}}
   like: '\d{4}-\d\d?-\d\d?\S*: '
   reason: Talos 1.14 also rejects an unquoted date as a key; nodes receive the provider's output, where it is quoted
+- patches:
+    - |
+      machine: {env: {aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa: b}}
+  like: 'a{129}: '
+  reason: Talos writes a key of over 128 characters after a question mark, which gives the same map

@@ -1,4 +1,4 @@
-# What a control plane of Talos 1.14 can have beside the documents that the library makes by itself.
+# What a control plane of Talos 1.15 can have beside the documents that the library makes by itself.
 ---
 apiVersion: v1alpha1
 kind: ImageCacheConfig
@@ -11,6 +11,8 @@ name: hook
 type: Webhook
 webhook:
   timeout: 3s
+  connectionInfo:
+    type: InClusterConfig
 ---
 apiVersion: v1alpha1
 kind: KubeCredentialProviderConfig

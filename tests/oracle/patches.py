@@ -194,12 +194,21 @@ def patches(seed: int, number: int) -> tuple[str, ...]:
 
 
 def documents(seed: int, number: int) -> str:
-    """Return a document for the newest release, usually from words.yaml, determined by the seed and the number."""
+    """Return documents for the newest release, usually from words.yaml, determined by the seed and the number."""
     rng = random.Random(f"{seed}/{number} alone")
     if rng.random() < _SCHEMA_ONLY_SHARE:
         return Writer(rng, 0, NEWEST).typed()
-    kind, _, fields = rng.choice(LINES["documents"]).partition(" ")
-    return f"{{apiVersion: v1alpha1, kind: {kind}, {_expand_choices(fields, rng)}}}\n"
+    return expand_documents(rng.choice(LINES["documents"]), rng)
+
+
+def expand_documents(template: str, rng: random.Random) -> str:
+    """Write the documents of a template. Each has its kind and its fields, and ` --- ` separates them."""
+    texts = []
+    for document in _expand_choices(template, rng).split(" --- "):
+        kind, _, fields = document.partition(" ")
+        head = "version: v1alpha1" if kind == "v1alpha1" else f"apiVersion: v1alpha1, kind: {kind}"
+        texts.append(f"{{{head}, {fields}}}\n")
+    return "---\n".join(texts)
 
 
 def _expand_choices(text: str, rng: random.Random) -> str:

@@ -240,6 +240,7 @@ kinds:
   disksize: "10GB|1TiB|100|0|15.5GB|1234567|1GB|9.95GB|100 MB|-1|1e3"
   diskcondition: "'>= 10GB'|'< 1TB'|'==5GB'|10GB|'>='|'=> 1GB'|'<= 5GiB'|'> 5'|''|'!= 5'"
   filemode: "0o600|0o644|420|0644|0x1F|0o9|-1|0o1777|4294967296"
+  octalmode: "0o600|0o2770|0644|0|420|'0644'|0o9|0o10000|00"
   base64: "aGVsbG8=|LS0t|aGk|aGk=x|''|\"aG\\nk=\"|aGk=|a-_="
   address: "192.168.1.121|10.0.0.1|fd00::1|FD00::0001|::ffff:1.2.3.4|fe80::1%eth0|010.0.0.1|10.0.0.1/32|''|::|::1.2.3.4|1.2.3"
   prefix: "192.168.1.0/24|10.0.0.1/32|fd00::/64|10.0.0.0/33|10.0.0.0|FD00::/08|::ffff:1.2.3.4/120|0.0.0.0/0|::/0|fe80::1%a/64|10.0.0.0/+8"
@@ -844,3 +845,199 @@ documents: >
   ZswapConfig maxPoolPercent: <0|100|101|-1>, <shrinkerEnabled: true|>
 
   EthernetConfig name: <a|''>, <rings: {rx: 1},|> <features: {a: true}|>
+
+  DiskSMARTConfig interval: <1h|0s|-1s>
+
+  FilesystemTrimConfig <chunkSize: <1MiB|1GiB|1MB|0|-1GiB>,|> <minLength: <1MiB|128MiB|129MiB|-1>,|> <chunkDelay:
+  <1s|0s|-1s>|>
+
+  VolumeConfig name: EPHEMERAL, trim: {<chunkSize: <1MiB|1MB|0>,|> <minLength: <128MiB|1GB>,|> <chunkDelay:
+  <1s|0s|-1s>|>}
+
+  UserVolumeConfig name: a, volumeType: tmpfs, provisioning: {<maxSize: <1GB|50%|50.9%|51%|0|-1GB|-5%>,|maxSize: 1GB,|>
+  <minSize: 1GB|grow: false|diskSelector: {match: "true"}||||||>}, <trim: {}|scrub: {}|filesystem: {type:
+  xfs}|encryption: {cipher: x}|mount: {disableAccessTime: true}|||||>
+
+  UserVolumeConfig name: a, volumeType: directory, mount: {<owner: <0|4294967294|4294967295>,|> <group:
+  <5|4294967295>,|> <mode: <0|0o2770|0755|0o7777|0o10000|493|'0755'|0x1F|08>|>}
+
+  UserVolumeConfig name: a, volumeType: disk, provisioning: {diskSelector: {match: "<true|disk.device_mapper_kind ==
+  'mpath'>"}, <grow: <true|false>|maxSize: 1GB|>}, <filesystem: {type: <tmpfs|nfs|ext4>}|>
+
+  ExistingVolumeConfig name: a, discovery: {volumeSelector: {match:
+  "<system_disk|boot_disk|boot_disk.orValue(false)|volume.?name.hasValue()|glob('a', 'b')>"}}
+
+  ExternalVolumeConfig name: a, filesystemType: <nfs|nfs|nfs|nfs|virtiofs>, mount: {<virtiofs: {tag: a},|||||> nfs:
+  {server: <a|a|a|a|"">, path: </a|/a|/a|/a|a>, <version: <3|4|4.1|"4.2">,|> <transport: <tcp|tcp6|udp|udp6>,|>
+  <mountTransport: <tcp|udp6>|mountPort: 1|locking: local|recovery: soft-error|readSize: <1024|1000|1049600>|writeSize:
+  <1048576|1>|connections: <1|16|17>|security: sys|>}}
+
+  InlineDataVolumeConfig name: <a|a|a|%34|%35>, <secret: true,|> files:
+  {<<a|a/b|a/b/c|/a|a/|a//b|./a|..a|a/..b|.a|%255|%256|"">: {<contents: x,|> <mode: <0o644|0|0o1000>|>},|> <b:
+  {contents: x}|a: {}|>}
+
+  <UserVolumeConfig name: a, volumeType: directory|InlineDataVolumeConfig name: a, files: {a: {}}|ExistingVolumeConfig
+  name: a, discovery: {volumeSelector: {match: "true"}}> --- ExternalVolumeConfig name: <a|b>, filesystemType: virtiofs,
+  mount: {virtiofs: {tag: a}}
+
+  StaticEndpointsConfig <addresses: [<10.0.0.1|"fd00::1"|0.0.0.0|"::"|""|>],|> <hostnames:
+  [<a.example|a.example|10.0.0.1|"a:1"|a/b|a b|""|%253|%254|>]|>
+
+  SeccompProfileConfig name: <a.json|a.json|a.json|..|a/b|""|%256>, profile: {<defaultAction:
+  <SCMP_ACT_LOG|SCMP_ACT_LOG|""|1>,|DefaultAction: a,|> <syscalls: [{names: <[read]|read>}]|architectures:
+  1|defaultErrnoRet: <1|-1>|x: {1: a}||>}
+
+  v1alpha1 machine: {type: worker, ca: {crt: YWJj}, seccompProfiles: [{name: a}]}, cluster: {} --- SeccompProfileConfig
+  name: <a|b>, profile: {defaultAction: a}
+
+  v1alpha1 machine: {type: worker, ca: {crt: YWJj}, time: {servers: [<a|/dev/ptp0|/dev/sda|/dev/ptp/0|/dev//ptp0>]},
+  <sysfs: {devices.system.cpu.cpu0.<cpufreq.|>x: a}|>}, cluster: {} --- CPUScalingConfig name: a, selector: {match:
+  "true"}
+
+  CPUScalingConfig name: <a|a|a|"">, selector: {match: "<true|glob('a*', cpu.driver)|1u in
+  cpu.related_cp_us|cpu.core_type == 'a'|cpu.x|cpu.cpu_capacity == GB|>"}, <governor: <a|a b>,|>
+  <energyPerformancePreference: <a|a/b>,||> <minFrequencyKhz: <1|3>,|> <maxFrequencyKhz: 2|>
+
+  CPUPartitionConfig <<init|system|podruntime|kubepods|taloscontainers>: {cpus:
+  "<0|0-3,8|3-1|999|1000|+1|007|1,|1-2-3|-1| 1|>"}|>
+
+  CPUPartitionConfig <init: {cpus: "0"}, system: {cpus: "0"}, podruntime: {cpus: "0"}, kubepods: {cpus: "<1|1-2>"},
+  taloscontainers: {cpus: "0"},|> virtualMachines: {cpus: <2-5|2-5|2-5|x>, slices: [{name: <a|a|a|a|shared|cgroup|a_b>,
+  cpus: "<2|2-3|2-3|6|>", <exclusive: true|>}, <{name: <b|b|a>, cpus: "<3|4>"}|>]}
+
+  WorkloadResourceConfig <reserved: {<memory: <1Gi|1Gi|0|-1Gi>|>},|> <kubepods: {memory: {limit:
+  <1Gi|60%|60%|0%|1.5%|1e1%|-5%|4095|4096|8EiB|-1Gi|"">}},|> <<taloscontainers|virtualMachines>: {<memory: {limit:
+  <40%|41%|1GB>}|memory: {limit: 1GB}|>}|>
+
+  v1alpha1 machine: {type: worker, ca: {crt: YWJj}, kubelet: {extraConfig: {<enforceNodeAllocatable: [<pods,|pods,|>
+  <system|kube>-reserved<-compressible||>], systemReservedCgroup: <taloscontainers|/system/extensions|/a>,
+  kubeReservedCgroup: </virtualmachines.partition/|/kubepods|/a>,|> <<system|kube>Reserved: {<memory: 1Gi|cpu:
+  1|>}|cgroupsPerQOS: <true|false>|cgroupDriver: <systemd|cgroupfs>|memoryManagerPolicy: Static|cpuManagerPolicy:
+  <static|none>|reservedSystemCPUs: "0"||||>}, extraArgs: {<config-dir: a|eviction_hard: a|reserved-cpus:
+  "0"|cpu-manager-policy: <static|none>|<system|kube>-reserved: "cpu=1<, memory=1Gi|>"|enforce-node-allocatable: "pods,
+  kube-reserved"|kube-reserved-cgroup: [a, taloscontainers]|||||>}}}, cluster: {<network: {}|network: {}|network: {}|>}
+  --- <WorkloadResourceConfig <<kubepods|virtualMachines>: {memory: {limit: 1Gi}}|>|CPUPartitionConfig <kubepods|init>:
+  {cpus: "1"}>
+
+  ContainerConfig name: a, image: a/b, <runAs: {<uid|gid>: <0|4294967294|4294967295>},|> <resources: {limits: {swap:
+  <1GB|x>}},|> security: {<seccompProfile: <default|unconfined|localhost|x|""|5|{}|{type: unconfined}|{localhostProfile:
+  p}|{type: localhost, localhostProfile: <p|q>}|[a]>|readOnlyRootFS: false>} --- SeccompProfileConfig name: p, profile:
+  {defaultAction: a}
+
+  ContainerConfig name: a, image: a/b, lifecycle: {<stopTimeout: <1s|4m|241s|0s|-1s>|restart: {<policy:
+  <always|on-failure|on-failure|never|x>,|> <maxRetries: <0|-1|4294967296>,||> <delay: <1s|10s|0s>,|> <maxDelay:
+  <4s|5s|0s>|>}|healthCheck: {<tcp: {port: <1|1|0>}|grpc: {port: 1}|http: {port: 1, path: "</|/a?b|a|/#|/%zz|>"}|tcp:
+  {port: 1}, grpc: {port: 1}|x: 1>, <interval: <1s|500ms|-1s>,|> <timeout: <10s|11s|-1s>,||> <initialDelay:
+  <1s|-1s>||>}>}
+
+  ContainerConfig name: a, image: a/b, <dependsOn: {<containers: [b]|>},||> <lifecycle: {dependsOn: {<network:
+  [<addresses|x|>],||> <networks: [<hostname|x>],||> containers: [<b|b|c|a|{name: b}|{name: b, condition:
+  <running|succeeded|succeeded|x>}|b, b|{}|>]}}|> --- ContainerConfig name: b, image: a/b, lifecycle: {<restart:
+  {policy: never}|restart: {policy: never}|dependsOn: {containers: [a]}|>}
+
+  ContainerConfig name: a, image: a/b, mounts: [{<userVolume: {name: x, destination: /x}, volume|volume|userVolume>:
+  {name: <v|v|v|w|"">, destination: /v, options: [<ro|rw|rshared|>]}}] --- <UserVolumeConfig name: v, volumeType:
+  directory|InlineDataVolumeConfig name: v, files: {a: {}}|ExternalVolumeConfig name: v, filesystemType: virtiofs,
+  mount: {readOnly: <true|false>, virtiofs: {tag: a}}>
+
+  ContainerConfig name: a, image: a/b, <mounts: [{tmpfs: {destination: </|/dev/|/dev/a/x|/dev/ab>}}],||> devices:
+  [{rawVolume: {name: <r|r|r|r|s|"">, destination:
+  </dev/a|/dev/a|/dev/a|/dev/a|/dev/a/|/dev/null|/dev/pts/1|/dev/nullx|/a>}}, <{}|{rawVolume: {name: <r|t>, destination:
+  /dev/<b|a/b>}}|||>] --- RawVolumeConfig name: r, provisioning: {diskSelector: {match: "true"}, minSize: 1GB} ---
+  <RawVolumeConfig name: t, provisioning: {diskSelector: {match: "true"}, minSize: 1GB}|ContainerConfig name: b, image:
+  a/b, devices: [{rawVolume: {name: r, destination: /dev/a}}]>
+
+  <StoragePoolConfig name: <a|a_b|_a|%64>, volume: {name|ContentLibraryConfig name: <a|a|a_b|%64>, backing: {volume>:
+  <v|v|v|w|"">} --- <StoragePoolConfig name: b, volume: {name: v}|ContentLibraryConfig name: b, backing: {volume: v}>
+  --- <UserVolumeConfig name: v, volumeType: directory|UserVolumeConfig name: v, volumeType:
+  directory|InlineDataVolumeConfig name: v, files: {a: {}}>
+
+  VirtualMachineConfig name: <a|a|a|a|a_b>, <profile: <p|"">,|||> powerState: <running|stopped|running|unknown>, cpu:
+  {count: <1|1|1|0>, <limit: <10m|9m|2|175921860444m|175921860445m>||>}, memory: {size: <1Gi|1Gi|1Gi|0|-1Gi|"">, <numa:
+  {<nodes: "<0|16383|16384>"|>}||>}, firmware: {<type: <uefi|bios>,|type: uefi,> <secureBoot: {enabled: true}|>}
+
+  VirtualMachineConfig name: a, powerState: running, cpu: {count: 1}, memory: {size: 1Gi}, firmware: {type: bios},
+  <video: {<model: <vga|bochs|virtio|x>,|> <vramMiB: <1|3|4|512|1024>|>}|networking: {interfaces: [{name: <a|a|a|"">,
+  link: <eth0|eth0|eth0|..|%16|a b|"">, <hardwareAddr: "<02|03|00>:00:00:00:00<:00|:01|>"|>}, <{name: <a|b>, link: b,
+  attachment: bridge}|>]}>
+
+  VirtualMachineConfig name: a, powerState: running, memory: {size: 1Gi}, firmware: {type: bios}, cpu: {count: 2,
+  <slice: <a|a|b|shared>,|> topology: {<sockets: 1, cores: <2|2|1>, <threads: <1|1|0>,|>|||> pinning: {<emulator:
+  "<2|3|x>",||> vcpus: [<{vcpu: <0|1|2>, cpus: "<2|3|3|>"},|> <{vcpu: 1, cpus: "2"}||>]}}} --- CPUPartitionConfig <init:
+  {cpus: "0"}|virtualMachines: {cpus: "2-3", slices: [{name: a, cpus: "<2|2-3>"}]}|virtualMachines: {cpus: "2-3"}>
+
+  VirtualMachineConfig name: a, powerState: running, cpu: {count: 1}, memory: {size: 1Gi}, firmware: {type: bios},
+  disks: [{name: a, <pool: p, size: <1Gi|1Gi|1Gi|0>,|pool: <p|p|q>, size: 1Gi, format: raw,|type: cdrom, <pool: p,|>
+  <size: 1Gi,|format: raw,|||>> <bus: <virtio|sata|nvme>,||> bootOrder: 1, provision: {<blank: {}|blank: {}|blank: {},
+  fromImage: {}|fromImage: {library: <l|l|l|l_>, file: <a.iso|a.iso|a.iso|.a|a/b|%256>, <digest:
+  "sha<256:%64|512:%128|384:%96|256:a>"|>}|>}}, <{name: <a|b|b>, type: cdrom, bootOrder: <1|2|0>, provision: {blank:
+  {}}}||>] --- StoragePoolConfig name: p, volume: {name: v} --- UserVolumeConfig name: v, volumeType: directory
+
+  VirtualMachineConfig name: a, powerState: running, cpu: {count: 1}, memory: {size: 1Gi}, firmware: {type: bios},
+  guest: {cloudInit: {<pool: <p|p|p|q>,|pool: p,|> <metaData: "<instance-id: a|a: b|a|{|1: a|# a>",|> <networkConfig:
+  "<a: b|a: [>",||> <userData: a|>}} --- StoragePoolConfig name: p, volume: {name: v} --- UserVolumeConfig name: v,
+  volumeType: directory
+
+  VirtualMachineProfileConfig name: <a|a|a|a|host|compat-a>, machine: <q35|pc|virt-9.0|pc-q35-9|pc-q35-|x>, cpu: {<mode:
+  <host-model|host-passthrough>,|mode: custom, model: <EPYC|EPYC|a b|"">,|mode: custom, model: a,|> <fallback:
+  <allow|x>|features: [<{name: <a|a|"">, <policy: force|>},|> <{name: a, policy: forbid}|>]||>}, <timers: {rtc:
+  {tickPolicy: delay}, hpet: {enabled: false}}|>
+
+  v1alpha1 machine: {type: controlplane, ca: {crt: YWJj, key: YWJj}}, cluster: {<apiServer: {extraArgs:
+  {authentication-token-webhook-version: v1}}|||>} --- KubeAuthenticationWebhookConfig <version: <v1|v1beta1|v2>,||>
+  <cacheTTL: <1s|0s|-1s>,||> kubeconfig: "{current-context: <a|a|a|a|b|''>, contexts: [{name: a, context: {cluster:
+  <c|c|c|d>}}], clusters: [{name: c, cluster: {server: <s|s|s|s|1|''>, <certificate-authority: a||||>}}], users: [{name:
+  u, user: {<token: a|token: a|token: a|exec: {}|tokenFile: a>}}]<}|}|}|}|>"
+
+  v1alpha1 machine: {type: controlplane, ca: {crt: YWJj, key: YWJj}}, cluster: {} --- KubeAuthorizerConfig name:
+  <a|a|a|A>, type: <Webhook|Webhook|Node>, <webhook: {<timeout: 3s|connectionInfo: <{type: InClusterConfig}|{type:
+  KubeConfigFile}|a|~>>},|> <kubeconfig: "<a|{current-context: a, contexts: [{name: a}], clusters: [{cluster: {server:
+  s}}]}>"|>
+
+  v1alpha1 machine: {type: controlplane, ca: {crt: YWJj, key: YWJj}}, cluster: {} --- <KubeFlannelCNIConfig backendType:
+  vxlan, <healthzPort: 1,|> extraArgs: [<--healthz-port=1|-healthz-ip|--v=1>]|KubeAPIServerConfig image: a, extraArgs:
+  {authentication-token-webhook-cache-ttl: 1m}|KubeTalosAPIAccessConfig allowedRoles:
+  ["os:content-library:<reader|writer|admin>"]|EtcdMemberConfig image: a>
+
+  KubeCredentialProviderConfig <configuration: {a: b},|configuration: {a: b},|> configFiles: [<{name:
+  <a|a|.a|a/b|'a\b'|"">, content: a},|> <{name: <a|b>}|>]
+
+  ExtensionServiceConfig name: <a|a|a_b-1|A|a.b>, configFiles: [{content: a, mountPath:
+  </a|/a|/a/b|a|/|/a/|//a|/a/../b|/ab>}, <{content: a, mountPath: /a}|>]
+
+  KmsgLogConfig name: a, url: "udp://a:1", extraTags: {<a|msg|talos-time>: b}
+
+  EtcFileConfig name:
+  <iscsi|iscsi/iscsid.conf|iscsi/initiatorname.iscsi|nvme|nvme/hostid|nvme/hostnqn|nvme/hostid/a|nvme/discovery.conf|a//b|a/|a/./b|a/../hosts>
+
+  TimeSyncConfig <ntp: {servers|ptp: {devices>: [<a|ptp0|/dev/ptp0|/dev/ptp_kvm|/dev/sda|/dev/ptp0/|/dev/a/ptp0>]}
+
+  <HostnameConfig hostname: "<a|a b|a\tb>"|StaticHostConfig name: 10.0.0.1, hostnames: [a, <b|b c>, <d|d
+  e>]|ResolverConfig searchDomains: {domains: [<a|a b>]}>
+
+  ResolverConfig hostDNS: {<enabled: <true|false>,|> logLevel: <debug|warn|x|"">}
+
+  KubeSpanConfig filters: {peerEndpoints: ["<10.0.0.0/8|!10.0.0.1|x>"]}
+
+  BGPInstanceConfig name: a, localASN: 1, neighbors: [{link: a, <holdTime: <3s|2s|3.5s|65535s|65536s|-3s>|authPassword:
+  <a|%80|%81>|ebgpMultiHop: <1|2|255|256>|gracefulRestart: {<enabled: true,|> <notification: false|>}>}, <{<link:
+  b|address: 10.0.0.1>, <authPassword: a|>}|>]
+
+  BondConfig name: a, links: [b, c], bondMode: <active-backup|balance-alb|balance-tlb|balance-rr>, <primary:
+  <b|b|d|"">,|> <primaryReselect: always|>
+
+  LinkConfig name: a, addresses: [{address: <10.0.0.1/24|"fd00::1/64">, scope: <global|link|host|site|nowhere>}]
+
+  LinkConfig name: a, routes: [{<destination: <10.0.0.0/8|10.0.0.1/8|"fd00::/8">,|> <gateway: <10.0.0.1|"fd00::1">,|>
+  <metric: <1024|5>|table: <main|5>||>}] --- <BlackholeRouteConfig name: <10.0.0.0/8|10.0.0.1/8|0.0.0.0/0|"::/0">,
+  <metric: 5|>|VethConfig name: b, peer: {name: c, routes: [{<destination: 10.0.0.0/8|gateway: "fd00::2"|>}]}>
+
+  EthernetConfig name: a, <selector: {match: "<true|link.vxlan.id == 1u|link.mac_vlan.mode == 1|link.bond_master.primary
+  == ''|link.wireguard.peers[0].preshared_key_configured|x|>"},|> <flowControl: {<rx: false|>}|>
+
+  NetworkLinkIngressConfig name: <a|a|"">, <destinationAddresses: [<10.0.0.0/8|10.0.0.1/8|"fd00::/8"|""|>]|>
+
+  MacVLANConfig name: a, <parent: b,|parent: b,|> <mode: <bridge|vepa|source>|> --- LinkConfig name: <a|b|b>
+
+  VXLANConfig name: a, <parent: b,|parent: b,|parent: b,|> id: <1|1|16777215|16777216|0>, <local: <10.0.0.1|0.0.0.0>,||>
+  <group: <239.0.0.1|"::">,||> <port: <1|0>||>

@@ -21,7 +21,8 @@ _MESSAGES = {
     "disk": {
         "uint": "size io_size sector_size",
         "bool": "readonly rotational cdrom",
-        "string": "model serial modalias wwid bus_path sub_system transport dev_path pretty_size uuid firmware_version",
+        "string": "model serial modalias wwid bus_path sub_system transport dev_path pretty_size uuid firmware_version "
+        "device_mapper_name device_mapper_uuid device_mapper_kind",
         "list(string)": "secondary_disks symlinks",
     },
     "volume": {
@@ -43,7 +44,11 @@ _MESSAGES = {
         "wireguard": "wireguard",
         "vrf": "vrf_master",
         "veth": "veth",
+        "macvlan": "mac_vlan",
+        "vxlan": "vxlan",
     },
+    "macvlan": {"int": "mode"},
+    "vxlan": {"uint": "id port", "address": "local group", "bool": "learning"},
     "vlan": {"uint": "vid", "int": "protocol"},
     "vrf": {"int": "table"},
     "veth": {"string": "peer_name"},
@@ -57,21 +62,35 @@ _MESSAGES = {
         "packets_per_slave num_peer_notif tlb_dynamic_lb all_slaves_active ad_actor_sys_prio ad_user_port_key "
         "peer_notify_delay missed_max",
         "bool": "use_carrier",
+        "string": "primary",
         "list(address)": "arpip_targets nsip6_targets",
     },
     "wireguard": {"string": "private_key public_key", "int": "listen_port firewall_mark", "list(peer)": "peers"},
     "peer": {
         "string": "public_key preshared_key endpoint",
+        "bool": "preshared_key_configured",
         "duration": "persistent_keepalive_interval",
         "list(address)": "allowed_ips",
     },
     "address": {},
+    "cpu": {
+        "string": "driver governor energy_performance_preference core_type",
+        "uint": "cpu_info_min_frequency_khz cpu_info_max_frequency_khz base_frequency_khz cpu_capacity "
+        "scaling_min_frequency_khz scaling_max_frequency_khz",
+        "list(uint)": "affected_cp_us related_cp_us",
+        "list(string)": "available_governors available_ep_ps",
+    },
 }
 # The fields that only some releases have.
 _OPTIONAL_FIELDS = {
     ("link", "vrf_master"): talos_features.has_vrf_master_field,
     ("link", "veth"): talos_features.has_veth_field,
     ("disk", "firmware_version"): talos_features.has_firmware_version_field,
+    **{("disk", f"device_mapper_{name}"): talos_features.has_device_mapper_fields for name in ("name", "uuid", "kind")},
+    ("link", "mac_vlan"): talos_features.has_virtual_link_fields,
+    ("link", "vxlan"): talos_features.has_virtual_link_fields,
+    ("bond", "primary"): talos_features.has_bond_primary,
+    ("peer", "preshared_key_configured"): talos_features.has_preshared_key_flag,
 }
 
 # The overloads of each operator and function. A leading dot marks a method, whose receiver is the first argument.
@@ -153,6 +172,10 @@ _PRESSURE = [f"memory_{kind}_{span}" for kind in ("some", "full") for span in ("
 _USAGE = ["memory_current", "memory_peak", "memory_max"]
 DISK = Context(({"disk": "disk", "bool": "system_disk"}, _UNITS), _FUNCTIONS + _GLOB)
 VOLUME = Context(({"volume": "volume", "disk": "disk"}, _UNITS))
+VOLUME_ON_DISK = Context(
+    (*VOLUME.names, {"bool": "system_disk", "optional(bool)": "boot_disk"}), _FUNCTIONS + _OPTIONAL, optional=True
+)
+CPU = Context(({"cpu": "cpu"},), _FUNCTIONS + _GLOB)
 MEMBER = Context(
     ({"volume": "volume", "disk": "disk", "string": "volume_id", "bool": "system_disk"}, _UNITS), _FUNCTIONS + _GLOB
 )

@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from graphlib import CycleError, TopologicalSorter
 
+from talos_stacks.machinery.checks import containers, hypervisor, links, workload_resources
+from talos_stacks.machinery.checks.kubernetes import TOKEN_WEBHOOK_FLAGS
 from talos_stacks.machinery.checks.problems import Problems, Values, is_address
 from talos_stacks.machinery.configuration import Configuration
+from talos_stacks.machinery.releases.talos_features import has_workload_cgroups, warns_about_routes
 from talos_stacks.machinery.values import get
 
 CONTROL_PLANE_KINDS = (
@@ -76,7 +78,14 @@ _MUST_BE_EMPTY = {
 def check_cross_document(configuration: Configuration, mode: str, problems: Problems) -> None:
     _check_dns(configuration, mode, problems)
     _check_discovery(configuration, problems)
-    _check_containers(configuration, problems)
+    containers.check_container_references(configuration, problems)
+    hypervisor.check_storage_references(configuration, problems)
+    workload_resources.check_scaling_conflicts(configuration, problems)
+    if mode != "container" and has_workload_cgroups(problems.release):
+        workload_resources.check_kubelet_conflicts(configuration, problems)
+        hypervisor.check_cpu_slices(configuration, problems)
+    if warns_about_routes(problems.release):
+        links.check_repeated_routes(configuration, problems)
     _check_kubernetes(configuration, problems)
     if configuration.complete and configuration.machine_type == "controlplane":
         _check_control_plane(configuration, problems)
@@ -111,23 +120,6 @@ def _check_discovery(configuration: Configuration, problems: Problems) -> None:
         kubespan_problems.error("", "KubeSpan requires a DiscoveryServiceConfig", *path, "enabled")
 
 
-def _check_containers(configuration: Configuration, problems: Problems) -> None:
-    containers = configuration.of_kind("ContainerConfig")
-    dependencies = {document.name: get(document.values, "dependsOn", "containers") or [] for document in containers}
-    for container in containers:
-        for name in dependencies[container.name]:
-            if name not in dependencies:
-                problems.for_document(container.title).error(
-                    "dependsOn.containers:", "is not a defined container", value=name
-                )
-    try:
-        TopologicalSorter(dependencies).prepare()
-    except CycleError as error:
-        cycle = " -> ".join(reversed(error.args[1]))
-        message = f"the containers have a dependency cycle: {cycle}"
-        problems.for_document(f"ContainerConfig/{error.args[1][0]}").error("", message, "dependsOn", "containers")
-
-
 def _has_kubernetes(configuration: Configuration) -> bool:
     fields = (configuration.find("cluster", key) for key in ("ca", "acceptedCAs"))
     return bool(configuration.of_kind("KubeAPIServerCAConfig")) or any(value is not None for value in fields)
@@ -136,6 +128,8 @@ def _has_kubernetes(configuration: Configuration) -> bool:
 def _check_kubernetes(configuration: Configuration, problems: Problems) -> None:
     if _has_kubernetes(configuration) and not configuration.endpoint:
         problems.error("", "a KubeClusterConfig is required, with the cluster's name and endpoint", "cluster")
+    if configuration.of_kind("EtcdMemberConfig") and not configuration.of_kind("EtcdCAConfig"):
+        problems.for_document("EtcdMemberConfig").error("", "an EtcdCAConfig is required")
 
 
 def _check_control_plane(configuration: Configuration, problems: Problems) -> None:
@@ -167,6 +161,13 @@ def _find_conflicts(kind: str, values: Values, legacy: Values) -> Iterator[str]:
             yield "machine.network.nameservers"
         if values.get("hostDNS") and get(legacy, "machine", "features", "hostDNS") is not None:
             yield "machine.features.hostDNS"
+    elif kind == "KubeAuthenticationWebhookConfig":
+        flags = get(legacy, "cluster", "apiServer", "extraArgs") or ()
+        yield from (f"cluster.apiServer.extraArgs.{flag}" for flag in flags if flag.startswith(TOKEN_WEBHOOK_FLAGS))
+    elif kind == "SeccompProfileConfig":
+        for index, profile in enumerate(get(legacy, "machine", "seccompProfiles") or ()):
+            if get(profile, "name") == values.get("name"):
+                yield f"machine.seccompProfiles[{index}]"
     elif kind == "VolumeConfig" and get(values, "encryption", "provider") not in (None, "none"):
         partition = values.get("name", "").lower()
         if get(legacy, "machine", "systemDiskEncryption", partition) is not None:

@@ -1,16 +1,18 @@
-"""Validate the Kubernetes documents that replace parts of ``machine`` and ``cluster`` in Talos 1.14."""
+"""Validate the Kubernetes and etcd documents that replace parts of ``machine`` and ``cluster`` from Talos 1.14."""
 
+import re
 from collections.abc import Callable
 from ipaddress import ip_network
 
 from talos_stacks.machinery.checks import problems as names
-from talos_stacks.machinery.checks.cluster import AUTHORIZERS, check_resources
+from talos_stacks.machinery.checks.cluster import check_resources
 from talos_stacks.machinery.checks.devices import is_wireguard_key
 from talos_stacks.machinery.checks.machine import check_kubelet_fields, check_node_subnets, check_roles
 from talos_stacks.machinery.checks.problems import Problems, Values, require_fields
 from talos_stacks.machinery.generate import host_problem
 from talos_stacks.machinery.go_formats import parse_go_url
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
+from talos_stacks.machinery.releases.talos_features import has_authentication_webhook_document
 from talos_stacks.machinery.values import get
 
 # Subnet limits in bits: minimum host bits, maximum host bits for services, and maximum node bits for pods.
@@ -18,7 +20,9 @@ _MIN_HOST_BITS = 4
 _MAX_SERVICE_BITS = 20
 _MAX_NODE_BITS = 16
 _MAX_PORT = 65535
+_MAX_HOSTNAME = 253
 _AUTHENTICATION = ("anonymous-auth", "oidc-", "authentication-config")
+TOKEN_WEBHOOK_FLAGS = "authentication-token-webhook-"  # noqa: S105 - the prefix of flag names
 _AUTHORIZATION = ("authorization-config", "authorization-mode", "authorization-webhook-")
 
 
@@ -48,8 +52,14 @@ def check_component(values: Values, problems: Problems) -> None:
 
 def check_api_server(values: Values, problems: Problems) -> None:
     check_component(values, problems)
+    replaced: dict[str, tuple[str, ...]] = {
+        "KubeAuthenticationConfig": _AUTHENTICATION,
+        "KubeAuthorizerConfig": _AUTHORIZATION,
+    }
+    if has_authentication_webhook_document(problems.release):
+        replaced["KubeAuthenticationWebhookConfig"] = (TOKEN_WEBHOOK_FLAGS,)
     for argument in sorted(values.get("extraArgs", {})):
-        for prefixes, kind in ((_AUTHENTICATION, "KubeAuthenticationConfig"), (_AUTHORIZATION, "KubeAuthorizerConfig")):
+        for kind, prefixes in replaced.items():
             if argument.startswith(prefixes):
                 problems.error("extraArgs:", f"{argument} must be configured in a {kind} document")
 
@@ -69,12 +79,42 @@ def check_proxy(values: Values, problems: Problems) -> None:
 
 def check_flannel(values: Values, problems: Problems) -> None:
     require_fields("backendType")(values, problems)
+    for argument in values.get("extraArgs", ()) if "healthzPort" in values else ():
+        if argument.lstrip("-").partition("=")[0] in ("healthz-port", "healthz-ip"):
+            problems.error("extraArgs:", "conflicts with healthzPort; remove one", value=argument)
     check_resources("resources", values.get("resources"), problems)
 
 
 def check_kubelet(values: Values, problems: Problems) -> None:
     require_fields("image")(values, problems)
     check_kubelet_fields("config", values.get("config"), problems)
+
+
+def check_credential_provider(values: Values, problems: Problems) -> None:
+    files = values.get("configFiles", ())
+    if files and "configuration" not in values:
+        problems.error("configFiles", "requires configuration")
+    names.check_unique(files, "configFiles", "name", problems)
+    for index, file in enumerate(files):
+        if not re.fullmatch(r"[^./\\][^/\\]*", file.get("name", "")):
+            problems.error(f"configFiles[{index}].name", "must be a file name, without a folder or a leading dot")
+
+
+def check_etcd_member(values: Values, problems: Problems) -> None:
+    for key in ("advertisedSubnets", "listenSubnets"):
+        check_node_subnets(key, values.get(key), problems)
+
+
+def check_static_endpoints(values: Values, problems: Problems) -> None:
+    if not values.get("addresses") and not values.get("hostnames"):
+        problems.error("", "set addresses or hostnames")
+    for address in values.get("addresses", ()):
+        if address in ("", "0.0.0.0", "::"):  # noqa: S104 - rejected here
+            problems.error("addresses:", "is not the address of a node", value=address)
+    for name in values.get("hostnames", ()):
+        is_plain = re.fullmatch("[^:/]+", name) and not names.has_blank(name) and not names.is_address(name)
+        if not is_plain or names.size_of(name) > _MAX_HOSTNAME:
+            problems.error("hostnames:", "must be a DNS name, without a scheme or a port", value=name)
 
 
 def check_kube_prism(values: Values, problems: Problems) -> None:
@@ -136,7 +176,7 @@ def check_discovery_service(values: Values, problems: Problems) -> None:
 
 
 def check_ca(values: Values, problems: Problems) -> None:
-    """Check a KubeAPIServerCAConfig or a KubeAggregatorCAConfig."""
+    """Check the issuing CA of a document, if it has one, and the accepted CAs."""
     if (pair := values.get("issuingCA")) is not None:
         if problem := certificate_problem(pair.get("cert", "")):
             problems.error("issuingCA.cert", problem)
@@ -147,7 +187,7 @@ def check_ca(values: Values, problems: Problems) -> None:
             problems.error(f"acceptedCAs[{index}]", problem)
 
 
-def check_aggregator_ca(values: Values, problems: Problems) -> None:
+def check_issuing_ca(values: Values, problems: Problems) -> None:
     check_ca(values, problems)
     if "issuingCA" not in values:
         problems.error("issuingCA", "is missing")
@@ -157,17 +197,6 @@ def check_service_account(values: Values, problems: Problems) -> None:
     if problem := key_problem(get(values, "issuer", "privateKey") or "", typed=False):
         problems.error("issuer.privateKey", problem)
     require_fields("issuer.issuerURL")(values, problems)
-
-
-def check_authorizer(values: Values, problems: Problems) -> None:
-    require_fields("name")(values, problems)
-    kind = values.get("type", "")
-    if kind not in AUTHORIZERS:
-        problems.error("type", f"must be one of {', '.join(AUTHORIZERS)}", value=kind)
-    if kind == "Webhook":
-        require_fields("webhook")(values, problems)
-    elif values.get("webhook"):
-        problems.warn("webhook", "applies only to the Webhook type")
 
 
 def check_api_access(values: Values, problems: Problems) -> None:
@@ -186,13 +215,15 @@ def check_discovery_identity(values: Values, problems: Problems) -> None:
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
     "DiscoveryIdentityConfig": check_discovery_identity,
     "DiscoveryServiceConfig": check_discovery_service,
+    "EtcdCAConfig": check_issuing_ca,
+    "EtcdMemberConfig": check_etcd_member,
     "KubeAPIServerCAConfig": check_ca,
     "KubeAPIServerConfig": check_api_server,
     "KubeAdmissionControlConfig": require_fields("name"),
-    "KubeAggregatorCAConfig": check_aggregator_ca,
-    "KubeAuthorizerConfig": check_authorizer,
+    "KubeAggregatorCAConfig": check_issuing_ca,
     "KubeClusterConfig": check_kube_cluster,
     "KubeControllerManagerConfig": check_component,
+    "KubeCredentialProviderConfig": check_credential_provider,
     "KubeEtcdEncryptionConfig": require_fields("config"),
     "KubeExternalManifestConfig": check_external_manifest,
     "KubeFlannelCNIConfig": check_flannel,
@@ -206,4 +237,5 @@ CHECKS: dict[str, Callable[[Values, Problems], None]] = {
     "KubeStaticPodConfig": check_static_pod,
     "KubeTalosAPIAccessConfig": check_api_access,
     "KubeletConfig": check_kubelet,
+    "StaticEndpointsConfig": check_static_endpoints,
 }

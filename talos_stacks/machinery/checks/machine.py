@@ -1,6 +1,6 @@
 """Validate the ``machine`` section of the v1alpha1 document, except ``machine.network``."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from math import isfinite
 from typing import Any
 
@@ -13,6 +13,7 @@ from talos_stacks.machinery.structure import STRUCTS, AnyMap, ListOf, MapOf, Rel
 from talos_stacks.machinery.values import NonStringKeyMap, get
 
 _SPEC = STRUCTS["specs.Spec"]
+_SECCOMP = STRUCTS["specs.LinuxSeccomp"]
 _ANYTHING = AnyMap()
 
 _TYPES = {"init": "init", "controlplane": "controlplane", "worker": "worker", "join": "worker", "": "worker"}
@@ -23,24 +24,39 @@ _MANAGED_KUBELET_FIELDS = (
 _DISK_TYPES = ("nvme", "sd", "hdd", "ssd")
 _ROLES = ("os:admin", "os:reader", "os:operator", "os:etcd:backup", "os:impersonator")
 _NEWER_ROLES = ("os:image:verifier", "os:meta:writer")
+_CONTENT_LIBRARY_ROLES = ("os:content-library:reader", "os:content-library:writer")
 
 
 def check_runtime_spec(overrides: Any, problems: Problems) -> None:
     """Reject values that JSON cannot represent, and values whose type differs from the OCI runtime spec."""
-    for path, expected in _type_errors(overrides, _SPEC, ()):
+    _check_types(overrides, _SPEC, problems)
+
+
+def check_seccomp_profile(profile: Values, problems: Problems) -> None:
+    """Require a seccomp profile in the format of the OCI runtime spec."""
+    _check_types(profile, _SECCOMP, problems)
+    if not any(value for key, value in profile.items() if key.lower() == "defaultaction"):
+        problems.error("defaultAction", "is missing")
+
+
+def _check_types(value: Any, kind: Struct, problems: Problems) -> None:
+    for path, expected in _type_errors(value, kind, (), problems.release):
         problems.error(format_path(path), f"must be {expected}", *path)
 
 
-def _type_errors(value: Any, kind: Type, path: Path) -> Iterator[tuple[Path, str]]:
+def _type_errors(value: Any, kind: Type, path: Path, release: Release) -> Iterator[tuple[Path, str]]:
     """Yield the path and the expected type of each invalid value."""
-    if expected := _expected_type(value, kind):
+    if isinstance(value, NonStringKeyMap) and not talos_features.uses_json_v2(release):
+        yield path, "a map with string keys"
+    elif expected := _expected_type(value, kind):
         yield path, expected
     elif isinstance(value, dict):
         for key, item in value.items():
-            yield from _type_errors(item, _type_of(key, kind), (*path, key))
+            yield from _type_errors(item, _type_of(key, kind), (*path, key), release)
     elif isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _type_errors(item, kind.item if isinstance(kind, ListOf) else _ANYTHING, (*path, index))
+            item_type = kind.item if isinstance(kind, ListOf) else _ANYTHING
+            yield from _type_errors(item, item_type, (*path, index), release)
 
 
 def _type_of(key: str, kind: Type) -> Type:
@@ -52,8 +68,6 @@ def _type_of(key: str, kind: Type) -> Type:
 
 def _expected_type(value: Any, kind: Type) -> str:
     """Describe the expected type, or return an empty string if the value is valid."""
-    if isinstance(value, NonStringKeyMap):
-        return "a map with string keys"
     if isinstance(value, float) and not isfinite(value):
         return "a finite number"
     if value is None or isinstance(kind, AnyMap):
@@ -105,8 +119,16 @@ def check_machine(machine: Values, mode: str, release: Release, problems: Proble
     names.check_taints("machine.nodeTaints", machine.get("nodeTaints", {}), problems)
     _check_features(machine.get("features") or {}, kind, release, problems)
     _check_registries(machine, problems)
+    if talos_features.checks_ptp_devices(release):
+        _check_time_servers(get(machine, "time", "servers") or (), problems)
     if talos_features.uses_documents(release):
         _check_deprecated(machine, problems)
+
+
+def _check_time_servers(servers: Iterable[str], problems: Problems) -> None:
+    for server in servers:
+        if server.startswith("/dev/") and (problem := names.ptp_device_problem(server)):
+            problems.error("machine.time.servers:", problem, value=server)
 
 
 def _check_registries(machine: Values, problems: Problems) -> None:
@@ -125,6 +147,8 @@ def _check_deprecated(machine: Values, problems: Problems) -> None:
     ):
         if machine.get(key):
             problems.warn(f"machine.{key}", f"is deprecated; use {replacement}")
+    if machine.get("seccompProfiles") and talos_features.has_seccomp_documents(problems.release):
+        problems.warn("machine.seccompProfiles", "is deprecated; use SeccompProfileConfig documents")
 
 
 def _check_install(install: Values | None, release: Release, problems: Problems) -> None:
@@ -234,7 +258,11 @@ def _check_extensions(machine: Values, problems: Problems) -> None:
 
 
 def check_roles(location: str, roles: list[str], problems: Problems) -> None:
-    valid = (*_ROLES, *(_NEWER_ROLES if talos_features.has_verifier_and_meta_roles(problems.release) else ()))
+    valid = [*_ROLES]
+    if talos_features.has_verifier_and_meta_roles(problems.release):
+        valid += _NEWER_ROLES
+    if talos_features.has_content_library_roles(problems.release):
+        valid += _CONTENT_LIBRARY_ROLES
     for role in roles:
         if role not in valid:
             problems.error(f"{location}:", "is not a Talos API role", value=role)

@@ -1,37 +1,37 @@
-"""Validate the network documents: links, addresses, routing, DNS, hostnames, time sync and the firewall."""
+"""Validate the network documents other than links: routing, DNS, hostnames, time sync and the firewall."""
 
-import re
 from collections.abc import Callable, Sequence
-from ipaddress import ip_address, ip_network
+from ipaddress import ip_network
 from itertools import chain, combinations
 
-from talos_stacks.machinery.cel.checker import LINK
-from talos_stacks.machinery.checks.devices import is_wireguard_key
 from talos_stacks.machinery.checks.problems import (
     Problems,
     Values,
-    check_match,
     check_not_negative,
+    has_blank,
     is_address,
-    is_prefix,
+    is_subnet,
     is_subnet_filter,
+    nanoseconds_of,
+    ptp_device_problem,
     require_fields,
     require_name,
+    size_of,
 )
 from talos_stacks.machinery.go_formats import parse_go_url
-from talos_stacks.machinery.releases.talos_features import allows_only_auto_off, checks_resolvers, has_alias_patterns
+from talos_stacks.machinery.releases import talos_features
 from talos_stacks.machinery.values import get
 
 _KUBESPAN_MINIMUM_MTU = 1280
 _RESERVED_PRIORITIES = (0, 32500, 32766, 32767)
-
-_LINK_NAME_LENGTH = 15
-_RESERVED_TABLES = ("unspec", "default", "main", "local")
+_LOG_LEVELS = ("debug", "info", "warn", "error")
+_HOLD_SECONDS = range(3, 65536)
+_BGP_PASSWORD_LENGTH = 80
 
 
 def _check_hostname(values: Values, problems: Problems) -> None:
     auto, name = values.get("auto"), values.get("hostname", "")
-    if not name and (auto is None or (auto == "off" and not allows_only_auto_off(problems.release))):
+    if not name and (auto is None or (auto == "off" and not talos_features.allows_only_auto_off(problems.release))):
         problems.error("", "set auto or hostname", "auto")
     if auto not in (None, "off") and name:
         problems.error("auto", "and hostname are mutually exclusive; set auto: off to use a hostname")
@@ -43,6 +43,13 @@ def _check_hostname(values: Values, problems: Problems) -> None:
         first = name.split(".")[0]
         if not 1 <= len(first) <= 63:
             problems.error("hostname", "must have 1 to 63 characters before the first dot", value=first)
+        _check_blanks([name], "hostname", problems)
+
+
+def _check_blanks(names: Sequence[str], location: str, problems: Problems) -> None:
+    if talos_features.warns_about_blank_characters(problems.release):
+        for name in filter(has_blank, names):
+            problems.warn(location, "has a space or a control character, so it will not resolve", value=name)
 
 
 def check_vip(values: Values, problems: Problems) -> None:
@@ -63,6 +70,7 @@ def _check_static_host(values: Values, problems: Problems) -> None:
         problems.error("name", "must be an IP address")
     if not values.get("hostnames"):
         problems.error("hostnames", "is empty")
+    _check_blanks(values.get("hostnames", ()), "hostnames:", problems)
 
 
 def _check_time_sync(values: Values, problems: Problems) -> None:
@@ -72,15 +80,26 @@ def _check_time_sync(values: Values, problems: Problems) -> None:
     if get(values, "ntp", "useNTS"):
         for server in filter(is_address, get(values, "ntp", "servers") or ()):
             problems.error("ntp.servers:", "is an IP address, but NTS requires hostnames", value=server)
+    if not talos_features.checks_ptp_devices(problems.release):
+        return
+    for server in get(values, "ntp", "servers") or ():
+        if server.startswith("/dev/"):
+            problems.error("ntp.servers:", "is a device; move it to ptp.devices", value=server)
+    for device in get(values, "ptp", "devices") or ():
+        if problem := ptp_device_problem(device):
+            problems.error("ptp.devices:", problem, value=device)
 
 
 def _check_resolver(values: Values, problems: Problems) -> None:
-    if not checks_resolvers(problems.release):
+    _check_blanks(get(values, "searchDomains", "domains") or (), "searchDomains.domains:", problems)
+    if not talos_features.checks_resolvers(problems.release):
         return
     host = values.get("hostDNS") or {}
-    for key in ("forwardKubeDNSToHost", "resolveMemberNames"):
+    for key in ("forwardKubeDNSToHost", "resolveMemberNames", "logLevel"):
         if host.get(key) and not host.get("enabled"):
             problems.error(f"hostDNS.{key}", "requires hostDNS.enabled")
+    if host.get("logLevel", "info") not in _LOG_LEVELS:
+        problems.error("hostDNS.logLevel", f"must be one of {', '.join(_LOG_LEVELS)}", value=host["logLevel"])
     servers = values.get("nameservers", ())
     for index, server in enumerate(servers):
         if not server.get("address"):
@@ -105,9 +124,10 @@ def check_dhcp(values: Values, problems: Problems) -> None:
 def _check_kubespan_config(values: Values, problems: Problems) -> None:
     if values.get("mtu", _KUBESPAN_MINIMUM_MTU) < _KUBESPAN_MINIMUM_MTU:
         problems.error("mtu", f"must be at least {_KUBESPAN_MINIMUM_MTU}")
-    for subnet in (values.get("filters") or {}).get("endpoints", ()):
-        if not is_subnet_filter(subnet):
-            problems.error("filters.endpoints:", "is not a valid subnet", value=subnet)
+    for key in ("endpoints", "peerEndpoints"):
+        for subnet in get(values, "filters", key) or ():
+            if not is_subnet_filter(subnet):
+                problems.error(f"filters.{key}:", "is not a valid subnet", value=subnet)
 
 
 def _check_network_rule(values: Values, problems: Problems) -> None:
@@ -136,11 +156,6 @@ def _port_range_problem(ports: list[int | str]) -> str:
 def _parse_port_range(port: int | str) -> tuple[int, int]:
     low, _, high = str(port).partition("-")
     return int(low), int(high or low)
-
-
-def _check_blackhole(values: Values, problems: Problems) -> None:
-    if not is_prefix(values.get("name", "")):
-        problems.error("name", "must be a subnet")
 
 
 def _check_routing_rule(values: Values, problems: Problems) -> None:
@@ -172,80 +187,6 @@ def _check_probe(values: Values, target: str, problems: Problems) -> None:
     check_not_negative(values, problems, "timeout", "interval", "failureThreshold")
 
 
-def _check_link(values: Values, problems: Problems) -> None:
-    """Check the fields that all link documents share: name, addresses and routes."""
-    require_name(values, problems)
-    for index, address in enumerate(values.get("addresses", ())):
-        prefix = address.get("address", "")
-        if not prefix or ip_address(prefix.split("/")[0]).is_unspecified:
-            problems.error(f"addresses[{index}].address", "must be an IP address with a prefix length")
-    for index, route in enumerate(values.get("routes", ())):
-        for key in ("destination", "gateway", "source"):
-            if (text := route.get(key, "")) and ip_address(text.split("/")[0]).is_unspecified:
-                problems.error(f"routes[{index}].{key}", "must not be the unspecified address; omit it instead")
-
-
-def _check_bond_config(values: Values, problems: Problems) -> None:
-    if not values.get("links"):
-        problems.error("links", "is empty")
-    if "bondMode" not in values:
-        problems.error("bondMode", "is missing")
-    elif values["bondMode"] == "802.3ad":
-        for key in ("miimon", "updelay", "downdelay"):
-            if key not in values:
-                problems.warn(key, "is not set for an 802.3ad bond")
-    _check_link(values, problems)
-
-
-def _check_vlan(values: Values, problems: Problems) -> None:
-    if not 1 <= values.get("vlanID", 0) <= 4094:
-        problems.error("vlanID", "must be from 1 to 4094")
-    if not values.get("parent"):
-        problems.error("parent", "is missing; set it to the parent link")
-    _check_link(values, problems)
-
-
-def _check_vrf(values: Values, problems: Problems) -> None:
-    if (table := values.get("table", "unspec")) in _RESERVED_TABLES:
-        problems.error("table", f"{table} is reserved")
-    _check_link(values, problems)
-
-
-def _check_wireguard(values: Values, problems: Problems) -> None:
-    if not is_wireguard_key(values.get("privateKey", "")):
-        problems.error("privateKey", "must be 32 bytes encoded in base64")
-    if not 0 <= values.get("listenPort", 0) <= 65535:
-        problems.error("listenPort", "must be from 0 to 65535")
-    for index, peer in enumerate(values.get("peers", ())):
-        for key in ("publicKey", "presharedKey"):
-            if (peer.get(key) or key == "publicKey") and not is_wireguard_key(peer.get(key, "")):
-                problems.error(f"peers[{index}].{key}", "must be 32 bytes encoded in base64")
-        check_not_negative(peer, problems.nested(f"peers[{index}]"), "persistentKeepaliveInterval")
-    _check_link(values, problems)
-
-
-def _check_veth(values: Values, problems: Problems) -> None:
-    for end, end_problems in ((values, problems), (values.get("peer") or {}, problems.nested("peer"))):
-        _check_link(end, end_problems)
-        if (name := end.get("name", "")) and not _is_link_name(name):
-            end_problems.error("name", "must have at most 15 bytes and no space, colon, slash or control character")
-
-
-def _is_link_name(name: str) -> bool:
-    is_short = len(name.encode(errors="surrogateescape")) <= _LINK_NAME_LENGTH
-    return is_short and name not in (".", "..") and name.isprintable() and not re.search("[ /:]", name)
-
-
-def _check_alias(values: Values, problems: Problems) -> None:
-    name = values.get("name", "")
-    prefix, percent, suffix = name.partition("%")
-    if not name:
-        problems.error("name", "is missing")
-    elif has_alias_patterns(problems.release) and percent and (suffix != "d" or not prefix):
-        problems.error("", "a name pattern must be a prefix followed by %d", "name")
-    check_match(get(values, "selector", "match"), "selector.match", LINK, problems)
-
-
 def _check_bgp(values: Values, problems: Problems) -> None:
     require_fields("name", "localASN")(values, problems)
     if ":" in values.get("routerID", ""):
@@ -260,9 +201,26 @@ def _check_bgp(values: Values, problems: Problems) -> None:
             neighbor_problems.error("", "set either address or link")
         elif peers[index] in peers[:index]:
             neighbor_problems.error("", "is defined twice", value=peers[index])
-        check_not_negative(neighbor, neighbor_problems, "holdTime")
+        _check_session(neighbor, neighbor_problems)
         _check_bfd(neighbor.get("bfd"), bool(values.get("vrf")), neighbor_problems)
+    if len({neighbor.get("authPassword") for neighbor in neighbors if "link" in neighbor}) > 1:
+        problems.warn("neighbors", "on links differ in authPassword, which fails if they share a link-local address")
     _check_imports(values.get("importRoutes", ()), values.get("name", ""), problems)
+
+
+def _check_session(neighbor: Values, problems: Problems) -> None:
+    seconds, rest = divmod(nanoseconds_of(neighbor.get("holdTime", "")), 10**9)
+    if "holdTime" not in neighbor or not talos_features.checks_bgp_hold_time(problems.release):
+        check_not_negative(neighbor, problems, "holdTime")
+    elif rest or seconds not in _HOLD_SECONDS:
+        problems.error("holdTime", f"must be whole seconds, from {_HOLD_SECONDS[0]} to {_HOLD_SECONDS[-1]}")
+    if size_of(neighbor.get("authPassword", "")) > _BGP_PASSWORD_LENGTH:
+        problems.error("authPassword", f"must have at most {_BGP_PASSWORD_LENGTH} bytes")
+    if not 2 <= neighbor.get("ebgpMultiHop", 2) <= 255:
+        problems.error("ebgpMultiHop", "must be from 2 to 255")
+    restart = neighbor.get("gracefulRestart") or {}
+    if "notification" in restart and not restart.get("enabled"):
+        problems.error("gracefulRestart.notification", "requires gracefulRestart.enabled")
 
 
 def _check_bfd(bfd: Values | None, in_vrf: bool, problems: Problems) -> None:
@@ -284,19 +242,12 @@ def _check_imports(routes: Sequence[Values], name: str, problems: Problems) -> N
             problems.error(f"importRoutes[{index}].prefixes", "is empty")
     prefixes = list(chain.from_iterable(route.get("prefixes", ()) for route in routes))
     for prefix in prefixes:
-        if not _is_subnet(prefix):
+        if not is_subnet(prefix):
             problems.error("importRoutes:", "is not a valid subnet: its host bits must be 0", value=prefix)
-    for one, other in combinations(filter(_is_subnet, prefixes), 2):
+    for one, other in combinations(filter(is_subnet, prefixes), 2):
         left, right = ip_network(one), ip_network(other)
         if left.version == right.version and left.overlaps(right):
             problems.error("importRoutes:", f"overlaps {one}", value=other)
-
-
-def _is_subnet(prefix: str) -> bool:
-    try:
-        return bool(ip_network(prefix))
-    except ValueError:
-        return False
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
@@ -310,19 +261,8 @@ CHECKS: dict[str, Callable[[Values, Problems], None]] = {
     "DHCPv6Config": check_dhcp,
     "KubeSpanConfig": _check_kubespan_config,
     "NetworkRuleConfig": _check_network_rule,
-    "BlackholeRouteConfig": _check_blackhole,
     "RoutingRuleConfig": _check_routing_rule,
     "TCPProbeConfig": _check_tcp_probe,
     "HTTPProbeConfig": _check_http_probe,
-    "LinkConfig": _check_link,
-    "DummyLinkConfig": _check_link,
-    "BridgeConfig": _check_link,
-    "BondConfig": _check_bond_config,
-    "VLANConfig": _check_vlan,
-    "VRFConfig": _check_vrf,
-    "WireguardConfig": _check_wireguard,
-    "VethConfig": _check_veth,
-    "LinkAliasConfig": _check_alias,
-    "EthernetConfig": require_name,
     "BGPInstanceConfig": _check_bgp,
 }

@@ -1,9 +1,10 @@
 """The collector for validation errors and warnings, and the checks that several areas share."""
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_address, ip_interface, ip_network
+from posixpath import normpath
 from typing import Any
 
 from talos_stacks.findings import Path, parse_path
@@ -22,6 +23,7 @@ TAINT_EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _RESERVED = ("talos.dev/owned-labels", "talos.dev/owned-annotations", "talos.dev/owned-taints")
 _ANNOTATIONS_LIMIT = 256 * 1024
 _NAME_LIMIT = 63
+_HIGHEST_ID = 2**32 - 2
 
 
 @dataclass
@@ -95,8 +97,28 @@ def check_not_negative(values: Values, problems: Problems, *keys: str) -> None:
 
 def check_at_least(values: Values, problems: Problems, key: str, seconds: int) -> None:
     """Reject a duration that is set and shorter than ``seconds``."""
-    if (text := values.get(key)) and (parse_go_duration(text) or 0) < seconds * 10**9:
+    if (text := values.get(key)) and nanoseconds_of(text) < seconds * 10**9:
         problems.error(key, f"must be at least {seconds}s")
+
+
+def check_ids(values: Values, problems: Problems, *keys: str) -> None:
+    """Reject a user or group ID that Linux reserves."""
+    for key in keys:
+        if values.get(key, 0) > _HIGHEST_ID:
+            problems.error(key, f"must be at most {_HIGHEST_ID}")
+
+
+def check_unique(items: Sequence[Values], location: str, key: str, problems: Problems) -> None:
+    """Reject the items of a list that repeat the value of a key."""
+    values = [item.get(key) for item in items]
+    for index, value in enumerate(values):
+        if value and value in values[:index]:
+            problems.error(f"{location}[{index}].{key}", "is used twice", value=str(value))
+
+
+def check_hypervisor_name(values: Values, key: str, problems: Problems) -> None:
+    if not re.fullmatch(f"[A-Za-z0-9-]{{1,{_NAME_LIMIT}}}", values.get(key, "")):
+        problems.error(key, f"must be 1 to {_NAME_LIMIT} letters, digits and hyphens")
 
 
 def check_match(match: str | None, location: str, context: Context, problems: Problems) -> None:
@@ -105,6 +127,31 @@ def check_match(match: str | None, location: str, context: Context, problems: Pr
         problems.error(location, "is missing; set it to a CEL expression")
     elif problem := expression_problem(match, context, problems.release):
         problems.error(f"{location}:", problem)
+
+
+def nanoseconds_of(duration: str) -> int:
+    """Return the length of a decoded duration, which is an empty string if it is zero."""
+    return parse_go_duration(duration) or 0
+
+
+def millicores_of(text: str) -> int:
+    """Return the number in a CPU limit such as ``1500m``, or 0 if the limit is invalid."""
+    match = re.fullmatch("0*([0-9]{1,20})m", text)
+    return int(match[1]) if match and int(match[1]) < 2**64 else 0
+
+
+def clean_path(path: str) -> str:
+    """Normalize a path as Go does. Python would keep two leading slashes."""
+    return normpath(re.sub("^/+", "/", path))
+
+
+def has_blank(name: str) -> bool:
+    """Return whether a name has a space or an ASCII control character."""
+    return bool(re.search(r"[\x00- \x7f]", name))
+
+
+def ptp_device_problem(path: str) -> str:
+    return "" if re.fullmatch("/dev/ptp[^/]*", path) else "must be a PTP device, such as /dev/ptp0"
 
 
 def is_address(text: str, *, zone: bool = False) -> bool:
@@ -126,6 +173,14 @@ def is_prefix(text: str) -> bool:
     except ValueError:
         return False
     return True
+
+
+def is_subnet(prefix: str) -> bool:
+    """Return whether a prefix has no host bits."""
+    try:
+        return bool(ip_network(prefix))
+    except ValueError:
+        return False
 
 
 def is_subnet_filter(text: str) -> bool:
@@ -174,7 +229,7 @@ def check_annotations(location: str, annotations: dict[str, str], problems: Prob
             problems.error(f"{location}:", problem, value=key)
         if key in _RESERVED:
             problems.error(f"{location}:", f"{key} is reserved by Talos")
-    if sum(map(_size, (*annotations, *annotations.values()))) > _ANNOTATIONS_LIMIT:
+    if sum(map(size_of, (*annotations, *annotations.values()))) > _ANNOTATIONS_LIMIT:
         problems.error(f"{location}:", f"their total size exceeds {_ANNOTATIONS_LIMIT} bytes")
 
 
@@ -197,6 +252,6 @@ def is_dns_name(name: str) -> bool:
     return bool(name and len(name) - name.count(".") <= 255 and _DNS.fullmatch(name))
 
 
-def _size(text: str) -> int:
+def size_of(text: str) -> int:
     """Return the size of a string in bytes. A ``!!binary`` value may not be valid UTF-8."""
     return len(text.encode(errors="surrogateescape"))

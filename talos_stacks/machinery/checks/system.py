@@ -1,44 +1,37 @@
-"""Validate the documents for the host: registries, logging, extensions, files, the kernel and containers."""
+"""Validate the documents for the host: registries, logging, extensions, files, the kernel and the container runtime."""
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from posixpath import normpath
 
 from talos_stacks.machinery.cel.checker import DISK, OOM_RANKING, OOM_TRIGGER, expression_problem
-from talos_stacks.machinery.checks.machine import check_runtime_spec
+from talos_stacks.machinery.checks.machine import check_runtime_spec, check_seccomp_profile
 from talos_stacks.machinery.checks.problems import (
     Problems,
     Values,
     check_at_least,
     check_match,
     check_not_negative,
+    clean_path,
     has_port,
     label_key_problem,
     require_fields,
     require_name,
 )
-from talos_stacks.machinery.go_formats import parse_byte_size, parse_go_url
+from talos_stacks.machinery.go_formats import parse_go_url
 from talos_stacks.machinery.pem import blocks_problem, certificate_problem, key_problem
 from talos_stacks.machinery.releases import talos_features
 from talos_stacks.machinery.values import get
 
 _WATCHDOG_MINIMUM = 10
+_KMSG_FIELDS = ("clock", "facility", "msg", "priority", "seq", "talos-level", "talos-time")
 
 _MANAGED_FILES = re.compile(
     r"resolv\.conf|hosts|machine-id|extensions\.yaml|localtime|os-release|xattr\.conf"
-    r"|(apparmor(\.d)?|ca-certificates|cni|cri|iscsi|kubernetes|lvm|nvme|pki|selinux|ssl)(/.*)?"
+    r"|(apparmor(\.d)?|ca-certificates|cni|cri|kubernetes|lvm|pki|selinux|ssl)(/.*)?"
 )
-
-_NAME_LENGTH = 63
-_OPTIONS = ("ro", "rw", "noexec", "nosuid", "nodev", "noatime", "rbind", "rshared")
-_NETWORKS = ("addresses", "connectivity", "hostname", "etcfiles")
-_MOUNTS = ("userVolume", "tmpfs", "hostPath")
-# The part before the first slash is a registry only if it looks like a host.
-_REGISTRY = r"(?:[^/]*[.:][^/]*|localhost)/"
-_IMAGE = re.compile(
-    rf"(?P<registry>{_REGISTRY}|(?!{_REGISTRY}))[a-z0-9_./-]{{2,255}}"
-    r"(?::[A-Za-z0-9_.-]{1,128})?(?P<digest>@sha256:[0-9a-f]{64})?"
-)
+_STORAGE_FILES = re.compile(r"(iscsi|nvme)(/.*)?")
+_STORAGE_IDENTITIES = re.compile(r"iscsi(/initiatorname\.iscsi)?|nvme(/hostid|/hostnqn)?")
 
 
 def _check_registry_mirror(values: Values, problems: Problems) -> None:
@@ -80,6 +73,21 @@ def _check_extension_service(values: Values, problems: Problems) -> None:
         for key in ("content", "mountPath"):
             if not file.get(key):
                 problems.error(f"configFiles[{index}].{key}", "is missing")
+    if talos_features.checks_extension_paths(problems.release):
+        if not re.fullmatch("[a-z0-9_-]*", values.get("name", "")):
+            problems.error("name", "may contain only lowercase letters, digits, - and _", value=values["name"])
+        _check_mount_paths([file.get("mountPath", "") for file in files], problems)
+
+
+def _check_mount_paths(paths: list[str], problems: Problems) -> None:
+    for index, path in enumerate(paths):
+        location = f"configFiles[{index}].mountPath"
+        if not path:
+            continue
+        if not path.startswith("/") or path == "/" or path != clean_path(path):
+            problems.error(location, "must be an absolute path without //, ., .. or a final /", value=path)
+        elif path in paths[:index] or any(other and path.startswith(f"{other}/") for other in paths):
+            problems.error(location, "is the path of another file, or is below it", value=path)
 
 
 def _check_environment(values: Values, problems: Problems) -> None:
@@ -101,6 +109,9 @@ def _check_kmsg_log(values: Values, problems: Problems) -> None:
     url = parse_go_url(values["url"])
     if url.scheme not in ("tcp", "udp") or url.path not in ("", "/") or not url.port:
         problems.error("url", "must be tcp or udp, with a port and without a path")
+    for tag in values.get("extraTags", ()):
+        if tag in _KMSG_FIELDS:
+            problems.error("extraTags:", "is reserved by Talos", value=tag)
 
 
 def _check_oom(values: Values, problems: Problems) -> None:
@@ -171,9 +182,13 @@ def _matches_nothing(pattern: str) -> bool:
 
 def _check_etc_file(values: Values, problems: Problems) -> None:
     name = values.get("name", "")
+    allows_storage_files = talos_features.allows_storage_etc_files(problems.release)
+    reserved = _STORAGE_IDENTITIES if allows_storage_files else _STORAGE_FILES
     if not name or name.startswith((".", "/")) or normpath(name).startswith("../") or normpath(name) == "..":
         problems.error("name", "must be a path relative to /etc")
-    elif _MANAGED_FILES.fullmatch(name):
+    elif allows_storage_files and name != normpath(name):
+        problems.error("name", f"must be written as {normpath(name)}", value=name)
+    elif _MANAGED_FILES.fullmatch(name) or reserved.fullmatch(name):
         problems.error("name", f"{name} is reserved by Talos")
 
 
@@ -189,104 +204,6 @@ def _check_unattended_install(values: Values, problems: Problems) -> None:
     check_match(match, "provisioning.diskSelector.match", DISK, problems)
 
 
-def _check_container(values: Values, problems: Problems) -> None:
-    name = values.get("name", "")
-    if not re.fullmatch(f"[a-z0-9-]{{1,{_NAME_LENGTH}}}", name):
-        problems.error("name", f"must be 1 to {_NAME_LENGTH} lowercase letters, digits and hyphens")
-    _check_image(values.get("image", ""), problems)
-    for index, variable in enumerate(values.get("environment", ())):
-        if "=" not in variable:
-            problems.error(f"environment[{index}]", "must be written as KEY=value")
-    _check_mounts(values.get("mounts", ()), problems)
-    _check_security(values.get("security") or {}, problems.nested("security"))
-    if (mode := get(values, "network", "mode") or "none") not in ("none", "host"):
-        problems.error("network.mode", "must be none or host", value=mode)
-    _check_limits(get(values, "resources", "limits") or {}, problems.nested("resources.limits"))
-    _check_dependencies(values.get("dependsOn") or {}, name, problems.nested("dependsOn"))
-    for key, number in (values.get("runAs") or {}).items():
-        if number < 0:
-            problems.error(f"runAs.{key}", "must not be negative")
-
-
-def _check_image(image: str, problems: Problems) -> None:
-    match = _IMAGE.fullmatch(image)
-    if not match or not _is_host(match["registry"].removesuffix("/")):
-        problems.error("image", "is not a valid image reference", value=image)
-    elif not match["digest"]:
-        problems.warn("image", "has no digest, so a restart may run a different image", value=image)
-
-
-def _is_host(name: str) -> bool:
-    try:
-        return parse_go_url(f"//{name}").host == name
-    except ValueError:
-        return False
-
-
-def _check_mounts(mounts: Iterable[Values], problems: Problems) -> None:
-    targets = set()
-    for index, mount in enumerate(mounts):
-        mount_problems = problems.nested(f"mounts[{index}]")
-        if len(mount) != 1:
-            mount_problems.error("", f"set exactly one of {', '.join(_MOUNTS)}")
-            continue
-        ((kind, spec),) = mount.items()
-        _check_mount(kind, spec, mount_problems.nested(kind))
-        target = spec.get("destination", "")
-        if target in targets:
-            mount_problems.error("", "is the destination of two mounts", value=target)
-        targets.add(target)
-
-
-def _check_mount(kind: str, spec: Values, problems: Problems) -> None:
-    if kind == "userVolume" and not spec.get("name"):
-        problems.error("name", "is missing")
-    for key in ("source", "destination") if kind == "hostPath" else ("destination",):
-        if not spec.get(key, "").startswith("/"):
-            problems.error(key, "must be an absolute path")
-    options = spec.get("options", ())
-    for option in options:
-        if option not in _OPTIONS:
-            problems.error("options:", f"must be one of {', '.join(_OPTIONS)}", value=option)
-    if "ro" in options and "rw" in options:
-        problems.error("options", "ro and rw are mutually exclusive")
-
-
-def _check_security(spec: Values, problems: Problems) -> None:
-    if (profile := spec.get("profile", "restricted")) not in ("restricted", "privileged"):
-        problems.error("profile", "must be restricted or privileged", value=profile)
-    added, dropped = (get(spec, "capabilities", key) or () for key in ("add", "drop"))
-    if "ALL" in added:
-        problems.error("capabilities.add", "cannot be ALL; use the privileged profile")
-    for name in (*added, *dropped):
-        if not re.fullmatch("(?!CAP_)[A-Z_]+", name):
-            problems.error("capabilities:", "must be uppercase and without CAP_, such as NET_ADMIN", value=name)
-        if name in added and name in dropped:
-            problems.error("capabilities:", "is both added and dropped", value=name)
-
-
-def _check_limits(limits: Values, problems: Problems) -> None:
-    try:
-        parse_byte_size(limits.get("memory") or "0")
-    except ValueError:
-        problems.error("memory", "must be a size such as 512MiB")
-    cpu = re.fullmatch("([0-9]+)m", limits.get("cpu") or "1m")
-    if not cpu or not 0 < int(cpu[1]) < 2**64:
-        problems.error("cpu", "must be in millicores, such as 1500m")
-
-
-def _check_dependencies(spec: Values, name: str, problems: Problems) -> None:
-    for path in spec.get("paths", ()):
-        if not path.startswith("/"):
-            problems.error("paths:", "is not an absolute path", value=path)
-    for network in spec.get("networks", ()):
-        if network not in _NETWORKS:
-            problems.error("networks:", f"must be one of {', '.join(_NETWORKS)}", value=network)
-    for other in spec.get("containers", ()):
-        if other in ("", name):
-            problems.error("containers:", "must name another container", value=other)
-
-
 def _check_cri_customization(values: Values, problems: Problems) -> None:
     name = values.get("name", "")
     if problem := label_key_problem(name):
@@ -297,6 +214,13 @@ def _check_cri_customization(values: Values, problems: Problems) -> None:
 
 def _check_base_runtime_spec(values: Values, problems: Problems) -> None:
     check_runtime_spec(values.get("overrides"), problems.nested("overrides"))
+
+
+def _check_seccomp_document(values: Values, problems: Problems) -> None:
+    name = values.get("name", "")
+    if not re.fullmatch("[A-Za-z0-9._-]{1,255}", name) or name in (".", ".."):
+        problems.error("name", "must be a file name of 1 to 255 letters, digits, ., _ and -", value=name)
+    check_seccomp_profile(values.get("profile") or {}, problems.nested("profile"))
 
 
 CHECKS: dict[str, Callable[[Values, Problems], None]] = {
@@ -316,7 +240,7 @@ CHECKS: dict[str, Callable[[Values, Problems], None]] = {
     "SysctlConfig": _check_kernel_parameters,
     "SysfsConfig": _check_kernel_parameters,
     "UnattendedInstallConfig": _check_unattended_install,
-    "ContainerConfig": _check_container,
     "CRICustomizationConfig": _check_cri_customization,
     "CRIBaseRuntimeSpecConfig": _check_base_runtime_spec,
+    "SeccompProfileConfig": _check_seccomp_document,
 }

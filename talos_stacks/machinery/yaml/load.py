@@ -93,3 +93,8 @@ def _merge_sources(node: Node | None) -> list[Node]:
 def load(text: str) -> list[Any]:
     """Parse a text into one plain Python value per document."""
     return [value_of(node) for node in compose(text)]
+
+
+def load_first(text: str) -> Any:
+    """Parse a text, and return the value of its first document, or None if it has none."""
+    return next(iter(load(text)), None)

@@ -4,6 +4,7 @@ An update checks the patches again with the values of their secrets. The lab tri
 """
 
 import base64
+import json
 import re
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
@@ -93,6 +94,8 @@ def _likely_values(topology: Topology, field: SecretField, index: int) -> Iterat
         r"extraManifests|manifests|urls|mirrors\..*\.endpoints": [f"https://{address}"],
         "mtu": [1500],
         "quota-backend-bytes": [2**31],
+        r"\w+Config\.kubeconfig": [_kubeconfig(address)],
+        r"cloudInit\.metaData": [f"instance-id: lab{index}"],
         "oidc-issuer-url": [f"https://{address}"],
     }
     for pattern, values in by_path.items():
@@ -137,6 +140,12 @@ def _unused_address(index: int) -> str:
 
 def _host_number(index: int) -> int:
     return 250 - index % 240
+
+
+def _kubeconfig(address: str) -> str:
+    clusters = [{"name": "lab", "cluster": {"server": f"https://{address}"}}]
+    contexts = [{"name": "lab", "context": {"cluster": "lab"}}]
+    return json.dumps({"clusters": clusters, "contexts": contexts, "current-context": "lab"})
 
 
 def _random_key() -> str:

@@ -10,7 +10,7 @@ from talos_stacks.simulator.machine.pki import CertificateAuthority
 Document = Mapping[str, Any]
 _SECRET_KEYS = frozenset(
     {"token", "key", "secret", "secretboxEncryptionSecret", "aescbcEncryptionSecret", "password", "auth", "privateKey"}
-    | {"identityToken", "bootstrapToken", "presharedKey", "passphrase"}
+    | {"identityToken", "bootstrapToken", "presharedKey", "passphrase", "authPassword", "kubeconfig", "userData"}
 )
 
 

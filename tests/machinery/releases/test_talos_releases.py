@@ -177,6 +177,12 @@ def test_predicate_takes_every_notation():
     assert not any(map(has_feature, [(1, 13, 5), Version(1, 13, 5), Contract(1, 12), (1, 12, 999)]))
 
 
+def test_predicate_holds_from_its_backport_on():
+    has_feature = Since(14, 3, backport=(13, 11))
+    assert all(map(has_feature, [(1, 13, 11), Version(1, 13, 12), Contract(1, 13), (1, 14, 3), (1, 15, 0)]))
+    assert not any(map(has_feature, [(1, 13, 10), (1, 14, 2), Contract(1, 12), (1, 12, 999)]))
+
+
 @pytest.mark.parametrize("digest", ["", DIGEST])
 @pytest.mark.parametrize("tag", ["", "v1.35.4"])
 @pytest.mark.parametrize(
