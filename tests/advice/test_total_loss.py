@@ -39,8 +39,16 @@ def count():
 
 
 @pytest.fixture
-def memory(empty_memory, count):
-    return empty_memory.populate(control_planes=count, workers=1)
+def version():
+    return "v1.15.0"
+
+
+@pytest.fixture
+def memory(empty_memory, count, version):
+    for number in range(1, count + 1):
+        empty_memory.add(f"cp{number}", "controlplane", version=version)
+    empty_memory.add("w1", "worker", version=version)
+    return empty_memory
 
 
 @pytest.fixture
@@ -120,6 +128,7 @@ def follow(project, message, monkeypatch):
     assert code == 0, err
 
 
+@pytest.mark.parametrize("version", ["v1.14.9", "v1.15.0"])
 @pytest.mark.parametrize("source", [update, status, etcd_status])
 @pytest.mark.parametrize(
     ("count", "losses"), [(1, [wipe]), (1, [empty]), (3, [wipe, wipe, wipe]), (3, [wipe, empty, empty])]
@@ -173,6 +182,7 @@ def stop(machine):
     machine.stop_etcd()
 
 
+@pytest.mark.parametrize("version", ["v1.14.9", "v1.15.0"])
 @pytest.mark.parametrize("source", [update, status, etcd_status])
 @pytest.mark.parametrize("last", [power_off, begin_boot, stop])
 def test_one_node_that_may_have_data_is_no_total_loss(project, memory, last, source):
