@@ -188,7 +188,8 @@ class _Comparison:
         if not has_volume(change.document, self._old, self._new):
             return None
         if setting[1:] in _SIZE_LIMITS:
-            if _volume_grows(change.document, self._old, self._new):
+            is_in_memory = get(self._new, change.document, "volumeType") == "tmpfs"  # its size is set at the mount
+            if is_in_memory or _volume_grows(change.document, self._old, self._new):
                 return Impact.REBOOT
             limits = (get(side, change.document, "provisioning", "maxSize") for side in (self._old, self._new))
             is_lower = setting[-1] == "maxSize" and not _is_higher_limit(*limits)

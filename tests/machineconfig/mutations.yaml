@@ -1053,6 +1053,7 @@
           - { device: /dev/sda, partitions: [{ mountpoint: /var/lib/data }] }
           - { device: /dev/sdb, partitions: [{ mountpoint: /var/lib/more }] }
 - rule: whole-disk
+  versions: talos-1.13
   line: >-
     patches/worker/70-x.yaml:7 (w1): the selector of data uses system_disk, which is unavailable for whole-disk
     volumes; match by wwid or serial, as shown by talosctl get disks [whole-disk]

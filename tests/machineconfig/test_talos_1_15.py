@@ -113,6 +113,19 @@ def test_vlan_moves_to_another_parent_without_a_reboot():
     assert (impacts(old, new, 14), impacts(old, new, 15)) == ({Impact.REBOOT}, {Impact.LIVE})
 
 
+def test_tmpfs_volume_gets_another_size_with_a_reboot():
+    sizes = ({"maxSize": size} for size in ("1GiB", "2GiB"))
+    old, new = (document("UserVolumeConfig", name="a", volumeType="tmpfs", provisioning=size) for size in sizes)
+    assert impacts(old, new) == impacts(new, old) == {Impact.REBOOT}
+
+
+@pytest.mark.parametrize(("versions", "is_rejected"), [(CONTRACT_1_14, True), (UPGRADED, False)])
+def test_selector_of_a_whole_disk_can_exclude_the_system_disk(tmp_path, versions, is_rejected):
+    provisioning = {"diskSelector": {"match": 'disk.serial == "A" && !system_disk'}}
+    files = {"worker/70-x.yaml": document("UserVolumeConfig", name="a", volumeType="disk", provisioning=provisioning)}
+    assert bool(errors_and_warnings(tmp_path, files, versions=versions)[0]) is is_rejected
+
+
 def test_port_keeps_its_flow_control_until_a_reboot():
     old = document("EthernetConfig", name="eth0", flowControl={"rx": False})
     assert Impact.REBOOT in impacts(old, document("EthernetConfig", name="eth0"))

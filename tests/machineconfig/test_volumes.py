@@ -43,8 +43,8 @@ def check(folder: Path, *texts: str, **changes: Any) -> tuple[tuple[str, ...], t
 @pytest.mark.parametrize(
     ("match", "message"),
     [
-        ("!system_disk", "uses system_disk, which is unavailable for whole-disk volumes"),
-        (f"{SERIAL} && !system_disk", "uses system_disk, which is unavailable for whole-disk volumes"),
+        ("system_disk", "whole-disk volume data matches the system disk"),
+        ("!system_disk", "matches the disk of fast (patches/worker/45-volumes.yaml.j2:9)"),
         ('disk.serial == "S1"', "whole-disk volume data matches the system disk"),
         ('disk.serial == "S1" && disk.size > 1u * GB', "matches the system disk"),
         ('disk.bus_path.startsWith("/pci0")', "matches the system disk"),

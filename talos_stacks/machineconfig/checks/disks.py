@@ -13,6 +13,7 @@ from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machinery.cel.evaluate import evaluate
 from talos_stacks.machinery.cel.parser import CelError, Expr, parse_selector, tokenize
 from talos_stacks.machinery.checks.volumes import absolute_size
+from talos_stacks.machinery.releases.talos_features import has_system_disk_in_volume_selectors
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Disk as DeclaredDisk
 
@@ -203,7 +204,8 @@ def check_system_disk_capacity(final: FinalConfig) -> Iterator[Finding]:
 
 
 def _selector_errors(node: _NodeDisks, volume: _Volume) -> Iterator[tuple[str, str]]:
-    if volume.whole and mentions(volume.match, SYSTEM_DISK):
+    knows_system_disk = has_system_disk_in_volume_selectors(node.final.talos)
+    if volume.whole and mentions(volume.match, SYSTEM_DISK) and not knows_system_disk:
         yield f"the selector of {volume.name} uses {SYSTEM_DISK}, which is unavailable for whole-disk volumes", _HINT
     elif all(evaluate_selector(volume.match, {**_WRITABLE, SYSTEM_DISK: system}) is False for system in (True, False)):
         yield f"the selector of {volume.name} matches no writable disk", _HINT

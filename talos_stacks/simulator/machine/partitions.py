@@ -24,6 +24,7 @@ _IMAGE_META, _IMAGE_GAP = 4, 1901 * MIB
 """The number of META in a dual-boot image. With UEFI, STATE takes the start of the deleted BIOS and BOOT partitions."""
 
 PARTITION, DISK, DIRECTORY, EXISTING, EXTERNAL = "partition", "disk", "directory", "existing", "external"
+TMPFS = "tmpfs"
 _PROMOTABLE = ("ETCD", "CRI", "KUBELET", "LOG")
 SYSTEM_VOLUMES = ("META", "STATE", "EPHEMERAL", *_PROMOTABLE)
 _KEY_TYPES = ("kms", "nodeID", "static", "tpm")

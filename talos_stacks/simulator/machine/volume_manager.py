@@ -17,6 +17,7 @@ from talos_stacks.simulator.machine.partitions import (
     DISK,
     EXISTING,
     EXTERNAL,
+    TMPFS,
     Partition,
     Partitions,
     Volume,
@@ -184,7 +185,7 @@ class VolumeManager:
     def _provision(self, volume: Volume, status: Status, can_create: bool) -> "Status.Phase.ValueType":
         """Fill in the status as far as the volume gets, and return its phase."""
         machine = self._session.machine
-        if volume.type in (DIRECTORY, EXTERNAL):
+        if volume.type in (DIRECTORY, EXTERNAL, TMPFS):
             return Status.READY
         partition = _locate(volume, machine)
         if not partition and volume.type == EXISTING:
