@@ -268,7 +268,8 @@ def _has_settled(run: Run, stack: StackFile) -> bool:
     machines = control.list_machines(at=run.socket)
     nodes = [machine for machine in machines if machine["role"] and machine["stage"] != "off"]
     has_vip = not stack.vips or any(node["vips"] for node in nodes)
-    return has_vip and all(node["stage"] == "running" and node["joined"] for node in nodes)
+    has_etcd = all(node["etcd"]["healthy"] for node in nodes if node["etcd"])  # From 1.15, a boot ends without it.
+    return has_vip and has_etcd and all(node["stage"] == "running" and node["joined"] for node in nodes)
 
 
 def _check_invariants(result: UpdateResult, entries: list[journal.Entry], stack: StackFile) -> UpdateResult:

@@ -174,7 +174,7 @@ def _row(machine: Mapping[str, Any]) -> dict[str, str]:
         "state": machine["stage"],
         "role": machine["role"] or "-",
         "talos": machine["talos"],
-        "etcd": "healthy" if etcd.get("healthy") else etcd.get("state", "-"),
+        "etcd": "healthy" if etcd.get("healthy") else etcd.get("state") or "-",
         "vip": " ".join(machine["vips"]) or "-",
     }
     return {name: printable(text) for name, text in cells.items()}

@@ -61,12 +61,6 @@ async def healthy_again(lab: Lab, machine: SimulatedMachine, boots: int) -> None
     await until(back, f"{machine.name} is back")
 
 
-def state(cluster: Lab, name: str) -> str:
-    """Return the state of a machine's etcd service, or an empty string if it has none."""
-    session = cluster.named(name).session
-    return session.etcd.state if session and session.etcd else ""
-
-
 def all_healthy(cluster: Lab) -> bool:
     """Return whether every running etcd service is healthy."""
     services = [machine.session.etcd for machine in cluster.simulation.machines.values() if machine.session]

@@ -16,7 +16,7 @@ from talos_stacks.clients.talos.gen.machine_pb2 import (
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
 from talos_stacks.simulator.machine.services.etcd_member import EtcdProcess
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.support import CONTROL_PLANES, NEXT, all_healthy, healthy_again, labels, members, state
+from tests.simulator.machine.support import CONTROL_PLANES, NEXT, all_healthy, healthy_again, labels, members
 from tests.versions import NEXT_TALOS_PATCH
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.asyncio(loop_scope="module")]
@@ -155,11 +155,11 @@ async def test_cluster_without_quorum_is_restored_from_snapshot(cluster: Lab) ->
     for name in CONTROL_PLANES[::-1]:
         if name == "cp1":
             await cluster.call(first, "Reset", labels("EPHEMERAL"))
-        await until(lambda: state(cluster, name) == "Preparing", f"{name} waits")  # noqa: B023
+        await until(lambda: awaits_bootstrap(cluster, name), f"{name} waits")  # noqa: B023
         cluster.faults.clear(name)
     await until(lambda: cluster.is_reachable(first), "the API of cp1")
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
-    await until(lambda: state(cluster, "cp1") == "Failed", "the service fails without a snapshot")
+    await until(lambda: cluster.events("etcd-restore-failed"), "the recovery fails without a snapshot")
     assert "no such file or directory" in cluster.events("etcd-restore-failed")[0]["why"]
     await cluster.call(first, "EtcdRecover", Data(bytes=data[:-40] + b"x" * 40))
     await cluster.call(first, "Bootstrap", BootstrapRequest(recover_etcd=True))
@@ -201,6 +201,11 @@ async def test_graceful_reset_of_last_member_fails_and_reboots(cluster: Lab) -> 
     assert machine.disk.configuration and "not enough started members" in cluster.events("fatal", "cp1")[-1]["why"]
     await cluster.call(machine, "Reset", ResetRequest(graceful=False, reboot=True))
     await until(lambda: machine.session and machine.session.stage == "maintenance", "maintenance")
+
+
+def awaits_bootstrap(cluster: Lab, name: str) -> bool:
+    session = cluster.named(name).session
+    return bool(session and session.etcd and not (session.etcd.not_ready or session.etcd.is_member))
 
 
 async def leaderless(cluster: Lab, name: str) -> bool:

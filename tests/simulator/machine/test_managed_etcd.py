@@ -9,6 +9,7 @@ from talos_stacks.clients.talos.models import MembershipPhase, Stage
 from talos_stacks.lifecycle.health import etcd_settings
 from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.polling import WaitOptions
+from talos_stacks.lifecycle.health.pulling import pull_etcd
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.simulator.machine.pki import new_ca
 from tests.documents import document
@@ -60,6 +61,8 @@ async def test_node_boots_without_an_etcd_service_and_reports_a_failed_recovery_
         status = await client.machine_status()
         assert (status.stage, dict(status.unmet)["services"]) == (Stage.RUNNING, "etcd not running")
         assert not [image for image in await client.system_images() if "etcd" in image]
+        assert await pull_etcd(client) is None
+        assert [image for image in await client.system_images() if "etcd" in image]
     await lab.call(machine, "Bootstrap", BootstrapRequest(recover_etcd=True))
     await wait_for(lab, machine, lambda local: "error verifying snapshot" in local.failure, "the failure")
     assert (await read(lab, machine)).service is None

@@ -85,6 +85,7 @@ class ManagedEtcd(Etcd):
 
     async def leave(self) -> None:
         """Leave the cluster. Raises EtcdError, and then the request is withdrawn."""
+        self._note_member_id()
         before = self.membership
         if self.process.has_data and not before.member_id:
             raise EtcdError("failed to leave etcd cluster: local etcd member ID is not known yet")
@@ -163,6 +164,7 @@ class ManagedEtcd(Etcd):
                 while not (self._service.done() or self._needs_restart()):
                     pause = self._session.clock.real(CERTIFICATES, at_least=POLL)
                     await asyncio.wait([self._service], timeout=pause)
+                    self._note_member_id()
                     self._follow_certificates()
                 has_ended = self._service.done()
                 self._service.cancel()
@@ -213,13 +215,14 @@ class ManagedEtcd(Etcd):
         self._marker.unlink(missing_ok=True)
         self.membership = Membership(phase=Membership.MEMBER, member_id=f"{self.member:016x}")
 
-    def _follow_certificates(self) -> None:
-        """Issue new certificates for other CAs. etcd reads them for each connection, but its CAs only at its start."""
-        if self._left:
-            return
+    def _note_member_id(self) -> None:
+        """A member reports its ID only once it is healthy."""
         if self.healthy and self.membership.phase == Membership.MEMBER:
             self.membership.member_id = f"{self.member:016x}"
-        if self.pki_status != self._desired_pki():
+
+    def _follow_certificates(self) -> None:
+        """Issue new certificates for other CAs. etcd reads them for each connection, but its CAs only at its start."""
+        if not self._left and self.pki_status != self._desired_pki():
             self._issue_certificates()
 
     def _issue_certificates(self) -> None:
