@@ -80,13 +80,25 @@ NAMES_A_KEY = frozenset(
     )
 )
 """The Kubernetes structures whose ``key`` is the name of a taint, a label or an entry."""
+_SECRET_FIELDS = (("kubeconfig",), ("guest", "cloudInit", "userData"))
+"""Paths in a document that Talos redacts, although their keys do not suggest a secret."""
 _SECRET_SECTIONS = frozenset(("auth", "environment"))
 """Keys under which everything is hidden."""
 _FREE_TEXTS = frozenset(("args", "command", "content", "contents"))
 _FREE_MAPS = frozenset(("env", "extraManifestHeaders", "extraTags", "headers", "variables"))
 """The keys of texts and maps that Talos passes to programs which it does not know."""
 _ALWAYS_SECRET_KEYS = frozenset(
-    ("auth", "authorization", "identitytoken", "passphrase", "password", "presharedkey", "privatekey", "psk")
+    (
+        "auth",
+        "authorization",
+        "authpassword",
+        "identitytoken",
+        "passphrase",
+        "password",
+        "presharedkey",
+        "privatekey",
+        "psk",
+    )
 )
 """Lowercase Talos keys whose value is always a secret."""
 _IDENTITY = ("clientIdentity", "key")
@@ -115,7 +127,7 @@ _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())
 _PUBLIC_DOCUMENT_KEYS = frozenset(("apiVersion", "kind", "name", "hostname"))
 _VARIABLES = ("env", "variables")
 """The keys of environment variable maps."""
-_TEXTS = ("environment", "content", "contents")
+_TEXTS = ("environment", "content", "contents", "kubeconfig", "userData")
 """The keys of NAME=value lists and of file contents."""
 _DATA_VOLUME = "InlineDataVolumeConfig"
 """The kind whose key ``secret`` declares the names and the contents of its files secret."""
@@ -187,9 +199,13 @@ def marked_paths(documents: Documents) -> frozenset[DocumentPath]:
 def redact_rendered(documents: Documents, secret_paths: Collection[DocumentPath]) -> Documents:
     """Redact a config rendered from files. ``secret_paths`` holds the paths of its secrets."""
     plaintext = ((title, path) for title, path, value in _all_values(documents) if is_hidden(title, path, value))
+    return _redacted(documents, dict.fromkeys((*secret_paths, *plaintext, *secret_files(documents)), True))
+
+
+def secret_files(documents: Documents) -> set[DocumentPath]:
+    """Return the path of the files in each inline data volume that is declared secret."""
     volumes = (title for title, values in documents.items() if kind_of(title) == _DATA_VOLUME and values.get("secret"))
-    secret_files = ((title, ("files",)) for title in volumes)
-    return _redacted(documents, dict.fromkeys((*secret_paths, *plaintext, *secret_files), True))
+    return {(title, ("files",)) for title in volumes}
 
 
 def redact_live(live: Documents, ours: Documents, known: Iterable[str] = ()) -> Documents:
@@ -199,7 +215,7 @@ def redact_live(live: Documents, ours: Documents, known: Iterable[str] = ()) -> 
     """
     matches_secret = _SecretMatcher(known)
     classifier = _LiveClassifier(ours, matches_secret)
-    secret_paths: dict[DocumentPath, bool] = {}
+    secret_paths = dict.fromkeys(secret_files(live), True)
     for title, path, value in _all_values(live):
         verdict = classifier.classify(title, path, value)
         if verdict is not None:
@@ -287,6 +303,8 @@ def is_hidden(title: str, path: Path, value: object) -> bool:
     """Return whether a plaintext value looks like a secret, by its own keys or by the setting that it is."""
     if looks_secret(path, value) or is_named_secret(path):
         return True
+    if title == "KubeCredentialProviderConfig" and without_indexes(path) == ("configFiles", ANY, "content"):
+        return True
     return title != MAIN and looks_secret(tuple(key for key in setting_of(title, path) if key != ANY), None)
 
 
@@ -306,6 +324,7 @@ def looks_secret(path: Path, value: object) -> bool:
     last = keys[-1] if keys else ""
     if (
         is_machine_secret(path)
+        or path in _SECRET_FIELDS
         or (last in _SECRET_KEYS and not (last == "key" and NAMES_A_KEY.intersection(keys[-2:])))
         or is_sensitive_name(last)
         or _SECRET_SECTIONS & set(keys)

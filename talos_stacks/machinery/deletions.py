@@ -13,7 +13,9 @@ from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode, Sequ
 
 _PEM = frozenset(("PEMEncodedCertificateAndKey", "PEMEncodedCertificate", "PEMEncodedKey"))
 _HEADER_KEYS = frozenset(("version", "kind", "name"))
-_UNSELECTABLE_TYPES = frozenset(("base64", "bool", "int", "int32", "uint", "uint8", "uint16", "uint32", "uint64"))
+_UNSELECTABLE_TYPES = frozenset(
+    ("base64", "bool", "bytes", "int", "int32", "uint", "uint8", "uint16", "uint32", "uint64")
+)
 """Scalar types that Talos cannot use to select a list item."""
 
 

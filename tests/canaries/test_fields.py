@@ -28,6 +28,8 @@ EXPOSED = re.compile(
     r"KubeSchedulerConfig\.image|KubeletConfig\.image|KubeNodeConfig\.labels|SysctlConfig|EnvironmentConfig"
     r"|(RegistryAuth|KubeInlineManifest|DummyLink|KernelModule)Config\.name|TimeSyncConfig\.bootTimeout"
     r"|HostnameConfig\.hostname|the (name|value)"
+    r"|Kube\w+Config\.kubeconfig|KubeCredentialProviderConfig\.configFiles|InlineDataVolumeConfig\.files"
+    r"|BGPInstanceConfig.*authPassword|VirtualMachineConfig.*userData"
 )
 UNUSED = {"unused": "canary-that-no-patch-uses"}
 

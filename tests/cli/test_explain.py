@@ -193,3 +193,11 @@ def test_file_permissions_are_shown_in_octal(run: Run, checkout: Path) -> None:
     )
     _, out, _ = run("explain", "lab-worker-01", "machine.files[0].permissions")
     assert out.startswith("machine.files[0].permissions = 0o600\n")
+
+
+@pytest.mark.parametrize("secret", ["true", "false"])
+def test_contents_of_a_secret_data_volume_are_hidden(secret: str, run: Run, checkout: Path) -> None:
+    patch = document("InlineDataVolumeConfig", f"name: a\nsecret: {secret}\nfiles: {{a: {{contents: north}}}}")
+    (checkout / "patches/worker/70-own.yaml").write_text(patch)
+    code, out, _ = run("explain", "lab-worker-01", "InlineDataVolumeConfig/a:files")
+    assert (code, "north" in out) == (0, secret == "false")

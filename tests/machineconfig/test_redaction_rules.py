@@ -46,6 +46,12 @@ def shown(value):
         ("machine.files.0.content", "AUTH_KEY=a"),
         ("machine.pods.0.httpHeaders.0.value", "a"),
         ("RegistryAuthConfig/a.username", "a"),
+        ("EtcdCAConfig.issuingCA.key", "a"),
+        ("BGPInstanceConfig/a.neighbors.0.authPassword", "a"),
+        ("KubeAuthenticationWebhookConfig.kubeconfig", "a"),
+        ("KubeAuthorizerConfig/a.kubeconfig", "a"),
+        ("KubeCredentialProviderConfig.configFiles.0.content", "a"),
+        ("VirtualMachineConfig/a.guest.cloudInit.userData", "a"),
         ("machine.own", "kind: Secret\ndata: {a: b}"),
         ("machine.own", "x3" * 16),
         ("machine.own", "xY" * 16),
@@ -162,3 +168,8 @@ def test_hidden_values_can_be_compared_but_not_hashed():
     assert shown(unredacted(Redacted("a"))) == "a"
     with pytest.raises(TypeError):
         hash(Redacted("a"))
+
+
+def test_secret_data_volume_that_only_a_node_has_shows_no_file_name():
+    live = {"InlineDataVolumeConfig/a": {"secret": True, "files": {"plans": {"contents": "north"}}}}
+    assert str(redact_live(live, {})["InlineDataVolumeConfig/a"]["files"]) == SECRET

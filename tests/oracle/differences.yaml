@@ -85,3 +85,8 @@
       machine: {env: {aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa: b}}
   like: 'a{129}: '
   reason: Talos writes a key of over 128 characters after a question mark, which gives the same map
+- patches:
+    - |
+      machine: {token: ::1}
+  like: '[{,] ?\w+: ::'
+  reason: Talos 1.15 accepts an unquoted value that starts with two colons in a flow map; we require quotes

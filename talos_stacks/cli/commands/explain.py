@@ -20,7 +20,7 @@ from talos_stacks.machineconfig.paths import ConfigPath, Path
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
-from talos_stacks.machineconfig.redaction import is_hidden
+from talos_stacks.machineconfig.redaction import is_hidden, secret_files
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.topology.node_ranges import expand_nodes
 
@@ -77,6 +77,8 @@ class Explanation:
     title: str
     path: Path
     steps: ValueEvents
+    is_secret: bool = False
+    """Whether the value's document declares it secret."""
 
     @property
     def location(self) -> ConfigPath:
@@ -98,10 +100,12 @@ def _explain_path(origins: Origins, text: str) -> list[Explanation]:
         for leaf, _ in paths.leaves(paths.value_at(origins.documents[title], path), path):
             present[ConfigPath(title, leaf)] = Explanation(title, leaf, origins.steps(title, leaf))
     deleted = (Explanation(*entry) for entry in origins.removed)
-    return [
+    entries = [
         *present.values(),
         *(entry for entry in deleted if entry.location not in present and _is_at(entry.location, text)),
     ]
+    secret = secret_files(origins.documents)
+    return [replace(entry, is_secret=(entry.title, entry.path[:1]) in secret) for entry in entries]
 
 
 def _is_at(location: ConfigPath, text: str) -> bool:
@@ -168,7 +172,8 @@ def _safe_value(entry: Explanation, step: ValueEvent) -> Any:
         return emit.Verbatim(f"0o{value:o}")  # octal, as in the patches
     if any(isinstance(item, str) and has_secret_object(item) for _, item in walk(value)):
         return HIDDEN  # A placeholder in a manifest says nothing about its other values.
-    return HIDDEN if is_hidden(entry.title, entry.path, value) and value == step.value else value
+    is_secret = entry.is_secret or is_hidden(entry.title, entry.path, value)
+    return HIDDEN if is_secret and value == step.value else value
 
 
 def _to_json(entry: Explanation) -> dict[str, Any]:
