@@ -272,7 +272,7 @@ second-cni:
     keys: {network__cni: flannel}
 runtime-value:
   - fields: "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {defaults: {enforce: strict}}}]}}"
-  - fields: "cluster: {apiServer: {authorizationConfig: [{type: Webhook, name: a, webhook: {failurePolicy: Allow}}]}}"
+  - fields: "cluster: {apiServer: {authorizationConfig: [{type: Webhook, name: a, webhook: {failurePolicy: Allow, connectionInfo: {type: InClusterConfig}}}]}}"
 resource-quantity:
   - fields: "cluster: {apiServer: {resources: {requests: {memory: 2GB}}}}"
 audit-policy:

@@ -68,6 +68,11 @@ def stack(**changes: Any) -> Topology:
     return load(raw(**changes))
 
 
+def declined_with(parts: Sequence[str]) -> list[str]:
+    """Return ``withoutDefaults`` for some kept parts. The API server's fields cannot serve the readiness check."""
+    return [*parts, "kubeprism-readiness"]
+
+
 OLD = {"talos": "v1.11.6", "kubernetes": "v1.33.1", "contract": "v1.11"}
 IN_FIELDS = {**DEFAULT, "contract": "v1.13"}
 """The default Talos release with the last contract that has all settings in v1alpha1 fields."""

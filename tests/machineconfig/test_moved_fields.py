@@ -20,9 +20,9 @@ from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1, Struct
 from talos_stacks.machinery.values import get
 from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, TALOS_NETWORK, raw, stack, write
-from tests.versions import KUBERNETES, TALOS
+from tests.versions import CONTRACT_1_14, CONTRACT_1_15, KUBERNETES, TALOS
 
-STACK = {**BARE_METAL, **TALOS_NETWORK, "nodes": BARE_METAL["nodes"][:1]}
+STACK = {**BARE_METAL, **TALOS_NETWORK, "nodes": BARE_METAL["nodes"][:1], "versions": CONTRACT_1_15}
 STACK["allowSchedulingOnControlPlanes"] = False
 NODE = STACK["nodes"][0]
 TOPOLOGY = stack(**STACK)
@@ -57,6 +57,10 @@ KEPT: list[tuple[str, Any]] = [
     ("cluster.coreDNS.image", "example.net/coredns:v1.12.0"),
     ("cluster.discovery.enabled", True),
     ("cluster.discovery.enabled", False),
+    ("cluster.etcd.advertisedSubnets", ["!192.168.1.7/32"]),
+    ("cluster.etcd.extraArgs", {"election-timeout": "2000"}),
+    ("cluster.etcd.image", "example.net/etcd:v3.7.5"),
+    ("cluster.etcd.listenSubnets", ["192.168.1.121/32"]),
     ("cluster.network.dnsDomain", "example.internal"),
     ("cluster.network.podSubnets", ["10.20.0.0/16"]),
     ("cluster.network.serviceSubnets", ["10.30.0.0/16"]),
@@ -143,6 +147,12 @@ REWRITTEN: list[tuple[str, Any, list[dict[str, Any]], dict[str, Any]]] = [
         {},
     ),
     (
+        "cluster.etcd.subnet",
+        "192.168.1.121/32",
+        [document("EtcdMemberConfig", advertisedSubnets=["192.168.1.121/32"])],
+        {},
+    ),
+    (
         "cluster.network.cni.urls",
         ["https://example.net/a"],
         [document("KubeExternalManifestConfig", name="a", url="https://example.net/a")],
@@ -181,7 +191,7 @@ REWRITTEN: list[tuple[str, Any, list[dict[str, Any]], dict[str, Any]]] = [
 DROPPED: list[tuple[str, Any]] = [
     *((f"cluster.{name}.extraVolumes", [{"hostPath": "/var/a", "mountPath": "/a"}]) for name in IMAGES),
     *((f"cluster.{name}", "YQ==") for name in ("id", "secret", "secretboxEncryptionSecret", "aescbcEncryptionSecret")),
-    *((f"cluster.{name}", PAIR) for name in ("ca", "aggregatorCA")),
+    *((f"cluster.{name}", PAIR) for name in ("ca", "aggregatorCA", "etcd.ca")),
     *((f"machine.install.{name}", True) for name in ("bootloader", "grubUseUKICmdline", "legacyBIOSSupport")),
     ("cluster.apiServer.disablePodSecurityPolicy", True),
     ("cluster.discovery.registries.kubernetes", {"disabled": True}),
@@ -303,6 +313,23 @@ def test_every_field_that_conflicts_with_a_generated_document_has_advice(tmp_pat
 def test_document_that_workers_reject_is_sent_to_the_control_plane_layer():
     hint = advice(nested("cluster.scheduler.env", {"A": "b"}), "all")
     assert hint == "use env in a KubeSchedulerConfig (in a patch in controlplane/)"
+
+
+def test_etcd_keeps_its_fields_up_to_contract_v1_14():
+    topology = stack(**STACK | {"versions": {**CONTRACT_1_14, "talos": CONTRACT_1_15["talos"]}})
+
+    def findings(patch):
+        patches = [Patch("controlplane/70-x.yaml", json.dumps(patch))]
+        return [
+            f"{one.message}; {one.hint}"
+            for one in check_contract_format(NodePatches(topology, topology.nodes[0], patches))
+        ]
+
+    assert findings(nested("cluster.etcd.extraArgs", {"a": "b"})) == []
+    assert findings(document("SeccompProfileConfig", name="a", profile={"defaultAction": "SCMP_ACT_LOG"})) == []
+    assert findings(document("EtcdMemberConfig", extraArgs={"a": "b"})) == [
+        "EtcdMemberConfig cannot be used with contract v1.14; use cluster.etcd.extraArgs"
+    ]
 
 
 def test_field_is_allowed_if_the_conflicting_part_of_its_document_is_deleted(tmp_path):

@@ -20,20 +20,22 @@ from tests.docs.examples import PATCH, RECIPES
 from tests.docs.pages import blocks
 from tests.machineconfig.stacks import BARE_METAL, OLD, PATCHES, errors_and_warnings, raw, rendered, stack, write
 from tests.oracle.library import query_library
-from tests.versions import CONTRACT_1_13, DEFAULT
+from tests.versions import CONTRACT_1_13, CONTRACT_1_14, CONTRACT_1_15
 
 pytestmark = pytest.mark.slow
 
-_HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.13|, from contract v1\.14 on|)\n")
+_HEADER = re.compile(r"# patches/(\S+?)(, up to contract v1\.\d+|, from contract v1\.\d+ on|)\n")
 _INCLUDE = re.compile(r'include\("(.+?)"\)')
-_VERSIONS = {"v1.11": OLD, "v1.13": CONTRACT_1_13, "v1.14": DEFAULT}
+_VERSIONS = {"v1.11": OLD, "v1.13": CONTRACT_1_13, "v1.14": CONTRACT_1_14, "v1.15": CONTRACT_1_15}
 _CONTRACTS = {
     ", up to contract v1.13": ("v1.11", "v1.13"),
-    ", from contract v1.14 on": ("v1.14",),
+    ", up to contract v1.14": ("v1.11", "v1.13", "v1.14"),
+    ", from contract v1.14 on": ("v1.14", "v1.15"),
+    ", from contract v1.15 on": ("v1.15",),
     "": tuple(_VERSIONS),
 }
 _NVIDIA = [f"siderolabs/nvidia-{name}-production" for name in ("open-gpu-kernel-modules", "container-toolkit")]
-_LIBRARIES = {"v1.13": "1.13.9", "v1.14": "1.14.1"}
+_LIBRARIES = {"v1.13": "1.13.9", "v1.14": "1.14.1", "v1.15": "1.15.0"}
 
 
 @dataclass(frozen=True)

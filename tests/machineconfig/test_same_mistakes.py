@@ -15,7 +15,7 @@ from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, r
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
-from tests.machineconfig.stacks import IN_FIELDS, VARIANTS, raw, write
+from tests.machineconfig.stacks import IN_FIELDS, VARIANTS, declined_with, raw, write
 from tests.versions import DEFAULT
 
 pytestmark = pytest.mark.slow
@@ -120,7 +120,7 @@ def test_mistake_has_the_same_verdict_in_every_form(check, mistake, tmp_path):
     fields = findings_for(tmp_path / "fields", mistake, IN_FIELDS, (mistake.get("before"), mistake["fields"]))
     documents = findings_for(tmp_path / "documents", mistake, DEFAULT, patches_for(mistake))
     raised = findings_for(
-        tmp_path / "raised", mistake, {**DEFAULT, "withoutDefaults": kept}, patches_for(mistake, kept)
+        tmp_path / "raised", mistake, {**DEFAULT, "withoutDefaults": declined_with(kept)}, patches_for(mistake, kept)
     )
 
     expected = verdict(*fields)

@@ -11,8 +11,10 @@ from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machinery import Bundle, generate_configuration, generate_secrets
 from tests.cli.raise_contract.support import (
+    ETCD,
     MANY_FIELDS,
     MORE_KEYS,
+    SECCOMP,
     UNAVOIDABLE,
     WITHOUT_NEW_FORM,
     configs_of,
@@ -40,7 +42,9 @@ _MAY_CHANGE = {
     "v1.12": r"NetworkHostnameConfig\.AutoHostname",  # a static hostname takes precedence
     "v1.13": "$",
     "v1.14": f"{_OLD_GETTERS}|{_NEW_GETTERS}|{_OF_FORMAT}",
+    "v1.15": "$",
 }
+_PATCHES = {**MANY_FIELDS, "controlplane/72-etcd.yaml": ETCD, "all/71-seccomp.yaml": SECCOMP}
 
 
 def configs(project: Path, bundle: Bundle) -> list[str]:
@@ -62,11 +66,16 @@ def matches(pattern: str, getter: str) -> bool:
 
 @pytest.mark.parametrize(
     ("library", "contracts"),
-    [("1.12.4", ["v1.11", "v1.12"]), ("1.13.9", ["v1.12", "v1.13"]), ("1.14.1", [*_MAY_CHANGE])],
+    [
+        ("1.12.4", ["v1.11", "v1.12"]),
+        ("1.13.9", ["v1.12", "v1.13"]),
+        ("1.14.1", [*_MAY_CHANGE][:-1]),
+        ("1.15.0", [*_MAY_CHANGE]),
+    ],
 )
 def test_library_reads_the_same_settings_after_each_step(library: str, contracts: list[str], tmp_path: Path) -> None:
     start = f"v1.{int(contracts[0][-2:]) - 1}"
-    make_project(tmp_path, {"main": stack_text(start, f"v{library}") + MORE_KEYS}, MANY_FIELDS)
+    make_project(tmp_path, {"main": stack_text(start, f"v{library}") + MORE_KEYS}, _PATCHES)
     bundle = generate_secrets("v1.6")
     before = getters(library, configs(tmp_path, bundle))
     for contract in contracts:

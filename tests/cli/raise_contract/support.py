@@ -1,5 +1,6 @@
 """A small project whose stacks share patches, and a stack that uses most of what a raise converts."""
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -8,6 +9,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import FinalConfig, build_final_config
 from tests.projects import write_files
 
+Raise = Callable[..., tuple[int, str]]
 UNAVOIDABLE = ("--accept", "kube-proxy-config", "--accept", "no-default-dhcp")
 """The defaults of contract v1.14 that no stack with static addresses and kube-proxy can do without."""
 _STACK = """\
@@ -76,7 +78,7 @@ cluster:
     admissionControl:
       - { name: PodSecurity, configuration: { exemptions: { namespaces: [storage] } } }
   scheduler: { config: { percentageOfNodesToScore: 50 } }
-  proxy: { mode: ipvs }
+  proxy: { mode: iptables }
   coreDNS: { disabled: true }
   network: { cni: { flannel: { extraArgs: [--iface=eth0] } } }
   extraManifests: ["https://example.net/v1.2.3/addon.yaml"]
@@ -117,6 +119,14 @@ machine:
 """,
 }
 """Settings that the documents of contract v1.14 lack."""
+ETCD = """\
+cluster:
+  etcd:
+    extraArgs:
+      election-timeout: "2000" # slow disks
+    listenSubnets: [10.0.0.8/29]
+"""
+SECCOMP = "machine:\n  seccompProfiles:\n    - { name: audit.json, value: { defaultAction: SCMP_ACT_LOG } }\n"
 
 
 def stack_text(contract: str, talos: str = "v1.14.1", name: str = "main") -> str:

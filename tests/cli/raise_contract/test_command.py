@@ -1,7 +1,6 @@
 """`talos-stacks raise-contract` on small projects."""
 
 import os
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -17,34 +16,21 @@ from tests.cli.raise_contract.support import (
     MORE_KEYS,
     UNAVOIDABLE,
     WITHOUT_NEW_FORM,
+    Raise,
     configs_of,
     make_project,
     stack_text,
     texts_of,
     versions_of,
 )
-from tests.cli.support import Run
 from tests.docs.outputs import assert_documented
 from tests.projects import read_files
 
 pytestmark = pytest.mark.slow
 
-Raise = Callable[..., tuple[int, str]]
 KUBELET = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
 KUBELET_DOCUMENT = "apiVersion: v1alpha1\nkind: KubeletConfig\nconfig:\n  maxPods: 200 # large nodes\n"
 CONDITION = "{% if cluster.versions.contract.minor >= 14 %}\n"
-
-
-@pytest.fixture
-def raise_(run: Run, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Raise:
-    """Run the command for a stack of the project in ``tmp_path``; return its exit code and all output."""
-    monkeypatch.setenv("NO_COLOR", "1")
-
-    def command(*arguments: str, stack: str = "main") -> tuple[int, str]:
-        code, out, err = run("raise-contract", "--project", str(tmp_path), "--stack", stack, "--yes", *arguments)
-        return code, out + err
-
-    return command
 
 
 @pytest.mark.parametrize("key", ["talos-stacks:cluster", "cluster", "talos-stacks:config:cluster"])

@@ -2,12 +2,13 @@
 
 from talos_stacks.machineconfig.contracts.defaults import PARTS
 from tests import versions
+from tests.machineconfig.stacks import declined_with
 
 KEPT_PARTS = [part.name for part in PARTS]
 FORMS = {
     "fields": {"contract": "v1.13"},
     "documents": {},
-    "raised": {"withoutDefaults": KEPT_PARTS},
+    "raised": {"withoutDefaults": declined_with(KEPT_PARTS)},
 }
 """The versions of each form. All run the Talos release of a new cluster."""
 

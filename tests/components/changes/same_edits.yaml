@@ -84,7 +84,9 @@ controller manager flag: {after: "cluster: {controllerManager: {extraArgs: {v: '
 no controller manager: {after: "machine: {controlPlane: {controllerManager: {disabled: true}}}", expect: [SERVICE], pods: no pod is replaced}
 scheduler config: {after: "cluster: {scheduler: {config: {parallelism: 4}}}", expect: [SERVICE]}
 no scheduler: {after: "machine: {controlPlane: {scheduler: {disabled: true}}}", expect: [SERVICE], pods: stay Pending}
-etcd flag: {after: "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}}", expect: [REBOOT]}
+etcd flag: {after: "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}}", expect: [ETCD_RESTART]}
+etcd image: {after: "cluster: {etcd: {image: 'mirror.example.net/etcd:v3.7.5'}}", expect: [ETCD_RESTART]}
+etcd listen subnets: {after: "cluster: {etcd: {listenSubnets: [10.9.0.11/32]}}", expect: [ETCD_RESTART]}
 external cloud provider: {after: "cluster: {externalCloudProvider: {enabled: true}}", expect: [SERVICE]}
 KubePrism port: {for: all, after: "machine: {features: {kubePrism: {port: 7446}}}", expect: [SERVICE], pods: another port}
 no KubePrism: {for: all, after: "machine: {features: {kubePrism: {enabled: false}}}", expect: [SERVICE], pods: is turned off}

@@ -53,9 +53,9 @@ def test_raise_is_rejected_until_the_nodes_run_a_talos_that_supports_it() -> Non
     )
 
 
-@pytest.mark.parametrize(("old", "new"), [("v1.11", "v1.12"), ("v1.13", "v1.14")])
+@pytest.mark.parametrize(("old", "new"), [("v1.11", "v1.12"), ("v1.13", "v1.14"), ("v1.14", "v1.15")])
 def test_raise_can_be_undone_only_while_a_node_has_the_old_format(old: str, new: str) -> None:
-    undo = versions(contract=old)
+    undo = versions(talos="v1.15.0", contract=old)
     assert errors_for(undo, deployed=lab_plan(undo), contract=new) == []
-    (error,) = errors_for(undo, deployed=lab_plan(versions(contract=new)))
+    (error,) = errors_for(undo, deployed=lab_plan(versions(talos="v1.15.0", contract=new)))
     assert "a contract cannot be lowered" in error

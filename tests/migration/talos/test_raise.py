@@ -15,7 +15,6 @@ from talos_stacks.machineconfig.contracts.file_edits import write
 from talos_stacks.machineconfig.contracts.meaning import find_differences, meaning
 from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.machinery import Configuration
-from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.migration.talos import SourcePatch
 from talos_stacks.migration.talos.rederive import derivable_files
 from tests.migration.talos.clusters import MANIFEST, NAME, PLAIN, STATIC, OlderCluster
@@ -27,7 +26,6 @@ from tests.projects import read_files
 pytestmark = pytest.mark.slow
 
 CI_SEEDS = (*range(8), 11, 38)
-DOCUMENTS = Contract(1, 14)
 CLUSTER = OlderCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1")
 PODS = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
 
@@ -38,10 +36,10 @@ def next_plan(project: Path) -> RaisePlan:
     return plan_raise(stack, target_contract(stack, None), ())
 
 
-def raise_fully(imported: Imported) -> dict[str, Configuration]:
+def raise_fully(imported: Imported, target: str = "v1.14") -> dict[str, Configuration]:
     """Raise a stack, accepting only new defaults. Return its checked configs, with the real secrets."""
     project, contract = imported.patches.parent, None
-    while contract != DOCUMENTS:
+    while str(contract) != target:
         step = next_plan(project)
         assert not step.problems, report_text(step)
         write(project, step.edits)
