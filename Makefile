@@ -208,7 +208,7 @@ arguments: setup ## regenerate the tables of flags and feature gates from the so
 	@$(BIN)/python -m tools.component_arguments
 
 .PHONY: library
-library: setup ## build three releases of Talos's Go library once, for the comparison with machinery/
+library: setup ## build one release of Talos's Go library for each minor version, for the comparison with machinery/
 	@$(BIN)/python -m tests.oracle
 
 .PHONY: linters

@@ -67,7 +67,7 @@ def matches(pattern: str, getter: str) -> bool:
 @pytest.mark.parametrize(
     ("library", "contracts"),
     [
-        ("1.12.4", ["v1.11", "v1.12"]),
+        ("1.12.7", ["v1.11", "v1.12"]),
         ("1.13.9", ["v1.12", "v1.13"]),
         ("1.14.1", [*_MAY_CHANGE][:-1]),
         ("1.15.0", [*_MAY_CHANGE]),

@@ -81,7 +81,7 @@ _DEFECTS_1_14 = tuple(
 SUPPORT: dict[Contract, Support] = {
     _v1(10): Support(_v1(28), _v1(33), _v1(8), Contract(3, 5), Contract(0, 26), defects=_DEFECTS_1_10),
     _v1(11): Support(_v1(29), _v1(34), _v1(9), Contract(3, 6), Contract(0, 27)),
-    _v1(12): Support(_v1(30), _v1(35), _v1(10), Contract(3, 6), Contract(0, 27), Version(1, 12, 4)),
+    _v1(12): Support(_v1(30), _v1(35), _v1(10), Contract(3, 6), Contract(0, 27), Version(1, 12, 7)),
     _v1(13): Support(_v1(31), _v1(36), _v1(11), Contract(3, 6), Contract(0, 28), Version(1, 13, 9), _DEFECTS_1_13),
     _v1(14): Support(_v1(32), _v1(37), _v1(12), Contract(3, 7), Contract(0, 28), Version(1, 14, 1), _DEFECTS_1_14),
     _v1(15): Support(_v1(33), _v1(38), _v1(13), Contract(3, 7), Contract(0, 29), Version(1, 15, 0)),
