@@ -15,7 +15,11 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from talos_stacks.machinery.contract import contract_of
 from talos_stacks.machinery.pem import PrivateKey, read_key, write_key
-from talos_stacks.machinery.releases.talos_features import uses_p384_keys, uses_rsa_service_account_key
+from talos_stacks.machinery.releases.talos_features import (
+    LAST_V1ALPHA1_CONTRACT,
+    uses_p384_keys,
+    uses_rsa_service_account_key,
+)
 from talos_stacks.machinery.secrets import Bundle, KeyPair
 
 SERVER_AUTH, CLIENT_AUTH = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
@@ -23,7 +27,7 @@ CA_LIFETIME = timedelta(hours=87600)
 CLIENT_LIFETIME = timedelta(hours=8760)
 _LETTERS = "0123456789abcdefghijklmnopqrstuvwxyz"
 _RSA_BITS = 4096
-_DEFAULT_CONTRACT = "v1.13"
+_DEFAULT_CONTRACT = str(LAST_V1ALPHA1_CONTRACT)
 _CURVE_DIGESTS: Mapping[int, hashes.SHA256 | hashes.SHA384 | hashes.SHA512] = {
     384: hashes.SHA384(),
     521: hashes.SHA512(),
