@@ -488,6 +488,7 @@
       cluster:
         secretboxEncryptionSecret: aHVudGVyMg==
 - rule: machine-secrets
+  versions: fields
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.ca is a machine secret, which the stack manages; remove
     it; to use your own, import a secrets.yaml that has certs.etcd (secrets.importFrom) [machine-secrets]
@@ -529,6 +530,7 @@
         nodeTaints:
           gpu: "true:NoSchedule"
 - rule: worker-etcd
+  versions: fields
   line: >-
     patches/worker/70-x.yaml:2 (w1): cluster.etcd is not allowed on a worker; move it to a patch in controlplane/
     [worker-etcd]
@@ -537,6 +539,15 @@
       cluster:
         etcd:
           advertisedSubnets: [192.168.1.0/24]
+- rule: worker-etcd
+  line: >-
+    patches/all/70-x.yaml:1 (w1): EtcdMemberConfig is not allowed on a worker; move it to a patch in controlplane/
+    [worker-etcd]
+  files:
+    all/70-x.yaml: |
+      apiVersion: v1alpha1
+      kind: EtcdMemberConfig
+      extraArgs: {election-timeout: "2000"}
 - rule: control-plane-only
   versions: fields
   line: >-
@@ -724,23 +735,23 @@
         validSubnets: ["!192.168.1.122/32"]
 - rule: etcd-subnets
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.listenSubnets lets etcd pick the VIP 192.168.1.120, which
+    patches/controlplane/70-x.yaml:3 (cp1): EtcdMemberConfig:listenSubnets lets etcd pick the VIP 192.168.1.120, which
     moves between nodes; add "!192.168.1.120/32" [etcd-subnets]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        etcd:
-          listenSubnets: [192.168.1.0/24]
+      apiVersion: v1alpha1
+      kind: EtcdMemberConfig
+      listenSubnets: [192.168.1.0/24]
 - rule: etcd-subnets
   line: >-
-    patches/controlplane/70-x.yaml:3 (cp1): cluster.etcd.advertisedSubnets leaves etcd without an address:
+    patches/controlplane/70-x.yaml:3 (cp1): EtcdMemberConfig:advertisedSubnets leaves etcd without an address:
     192.168.1.0/24, !192.168.1.120/32, !192.168.1.121/32 does not match 192.168.1.121; include the node's network
     192.168.1.0/24, and do not exclude 192.168.1.121 [etcd-subnets]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        etcd:
-          advertisedSubnets: ["!192.168.1.121/32"]
+      apiVersion: v1alpha1
+      kind: EtcdMemberConfig
+      advertisedSubnets: ["!192.168.1.121/32"]
 - rule: kubelet-label
   line: >-
     patches/worker/70-x.yaml:4 (w1): the kubelet will not start: a node may not set the label
@@ -1170,9 +1181,9 @@
     listen-client-http-urls; remove it [own-argument]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        etcd:
-          extraArgs: {listen-client-http-urls: "http://0.0.0.0:2383"}
+      apiVersion: v1alpha1
+      kind: EtcdMemberConfig
+      extraArgs: {listen-client-http-urls: "http://0.0.0.0:2383"}
 - rule: own-argument
   line: >-
     patches/worker/70-x.yaml:3 (w1): the kubelet will not start: Talos manages the argument cert-dir; remove it
@@ -1240,9 +1251,24 @@
       kind: KubeAPIServerConfig
       extraArgs: {audit-webhook-config-file: /var/a/kubeconfig}
 - rule: unseen-file
+  versions: talos-1.14
   line: >-
     patches/controlplane/70-x.yaml:7 (cp1): the API server cannot see /var/a/kubeconfig, which is not mounted in
     its pod; remove it: contract v1.14 and later do not support extra volumes [unseen-file]
+  files:
+    controlplane/70-x.yaml: |
+      apiVersion: v1alpha1
+      kind: KubeAuthorizerConfig
+      name: company
+      type: Webhook
+      webhook:
+        timeout: 3s
+        connectionInfo: {type: KubeConfigFile, kubeConfigFile: /var/a/kubeconfig}
+- rule: talos-refuses
+  line: >-
+    patches/controlplane/70-x.yaml:7 (cp1): KubeAuthorizerConfig/company: webhook.connectionInfo cannot be a
+    KubeConfigFile; put the file's content in kubeconfig; fix the patch, or the stack file key that the patch reads
+    [talos-refuses]
   files:
     controlplane/70-x.yaml: |
       apiVersion: v1alpha1
@@ -2237,22 +2263,22 @@
     leave the cluster at startup and form its own; remove it [etcd-members]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        etcd:
-          extraArgs:
-            force-new-cluster: "true"
-            unsafe-no-fsync: "false"
-            quota-backend-bytes: "8589934592"
+      apiVersion: v1alpha1
+      kind: EtcdMemberConfig
+      extraArgs:
+        force-new-cluster: "true"
+        unsafe-no-fsync: "false"
+        quota-backend-bytes: "8589934592"
 - rule: etcd-members
   line: >-
     patches/controlplane/70-x.yaml:4 (cp1): etcd will not start: election-timeout 1000 is too short for
     heartbeat-interval 500; set election-timeout to at least 2500 [etcd-members]
   files:
     controlplane/70-x.yaml: |
-      cluster:
-        etcd:
-          extraArgs:
-            heartbeat-interval: "500"
+      apiVersion: v1alpha1
+      kind: EtcdMemberConfig
+      extraArgs:
+        heartbeat-interval: "500"
 - rule: authorization
   versions: fields
   line: >-

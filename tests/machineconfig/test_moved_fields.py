@@ -19,7 +19,7 @@ from talos_stacks.machinery.checks.cross_document import conflicting_fields
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.machinery.structure import V1ALPHA1, Struct
 from talos_stacks.machinery.values import get
-from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, TALOS_NETWORK, raw, stack, write
+from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, TALOS_NETWORK, errors_and_warnings, raw, stack, write
 from tests.versions import CONTRACT_1_14, CONTRACT_1_15, KUBERNETES, TALOS
 
 STACK = {**BARE_METAL, **TALOS_NETWORK, "nodes": BARE_METAL["nodes"][:1], "versions": CONTRACT_1_15}
@@ -330,6 +330,18 @@ def test_etcd_keeps_its_fields_up_to_contract_v1_14():
     assert findings(document("EtcdMemberConfig", extraArgs={"a": "b"})) == [
         "EtcdMemberConfig cannot be used with contract v1.14; use cluster.etcd.extraArgs"
     ]
+
+
+def test_etcd_field_is_one_error_that_does_not_ask_for_the_ca(tmp_path):
+    files = {"controlplane/70-x.yaml": "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}}"}
+    (error,), _ = errors_and_warnings(tmp_path, files, **STACK)
+    assert error.endswith("in contract v1.15; use extraArgs in an EtcdMemberConfig [form-of-contract]")
+
+
+def test_deleted_member_document_is_rejected_because_it_turns_etcd_off(tmp_path):
+    files = {"controlplane/70-x.yaml": json.dumps(document("EtcdMemberConfig", **{"$patch": "delete"}))}
+    errors, _ = errors_and_warnings(tmp_path, files, **STACK)
+    assert "has no EtcdMemberConfig, so etcd does not run on the node" in errors[0]
 
 
 def test_field_is_allowed_if_the_conflicting_part_of_its_document_is_deleted(tmp_path):

@@ -19,7 +19,7 @@ from talos_stacks.machineconfig.redaction import MACHINE_SECRET_PATHS as SECRETS
 from tests.machineconfig.queries import IN_BOTH_FORMS, document, one_line, plan_errors
 from tests.machineconfig.stacks import IN_FIELDS, OLD, PATCHES, VARIANTS, errors_and_warnings, raw, stack, write
 from tests.topology.stacks import clusters
-from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT, KUBERNETES, TALOS
+from tests.versions import CONTRACT, CONTRACT_1_13, CONTRACT_1_14, DEFAULT, KUBERNETES, TALOS
 
 pytestmark = pytest.mark.slow
 
@@ -56,7 +56,13 @@ TESTED_ELSEWHERE = {
     *CHANGE_CHECKS,
 }
 """Checks without an entry in mutations.yaml, because they need a special setup. They have their own tests."""
-VERSIONS = {"default": DEFAULT, "fields": IN_FIELDS, "talos-1.13": CONTRACT_1_13, "talos-1.11": OLD}
+VERSIONS = {
+    "default": DEFAULT,
+    "fields": IN_FIELDS,
+    "talos-1.14": CONTRACT_1_14,
+    "talos-1.13": CONTRACT_1_13,
+    "talos-1.11": OLD,
+}
 LABEL = {"worker/70-x.yaml": "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {node-role.kubernetes.io/db: a}\n"}
 
 
@@ -307,7 +313,7 @@ def test_patch_and_final_config_errors_are_reported_together(tmp_path: Path) -> 
     files = {
         "worker/70-x.yaml": one_line("KubeExternalManifestConfig", "name: a, url: 'https://example.net/a'"),
         "controlplane/70-y.yaml": one_line("KubeNodeConfig", "labels: {a/b/c: d}"),
-        "controlplane/71-z.yaml": "cluster:\n  etcd:\n    listenSubnets: [192.168.1.0/24]\n",
+        "controlplane/71-z.yaml": one_line("EtcdMemberConfig", "listenSubnets: [192.168.1.0/24]"),
     }
     rules = [line.rpartition("[")[2] for line in plan_errors(tmp_path, files)]
     assert rules == ["control-plane-only]", "talos-refuses]", "etcd-subnets]"]

@@ -100,7 +100,11 @@ def _missing_authorizers(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_etcd_arguments(final: FinalConfig) -> Iterator[Finding]:
-    """Reject etcd arguments that risk data or quorum loss, override membership, or keep etcd from starting."""
+    """Reject etcd settings that risk data or quorum loss, override membership, or keep etcd from starting."""
+    if "EtcdCAConfig" in final.documents and "EtcdMemberConfig" not in final.documents:
+        message = "the config has no EtcdMemberConfig, so etcd does not run on the node"
+        finding = final.finding(message, "remove the deletion from the patch", title="EtcdMemberConfig")
+        yield replace(finding, is_fatal=True)
     arguments = final.find(*_ETCD) or {}
     for argument, reason in _UNSAFE_ETCD_ARGUMENTS.items():
         if argument in arguments and _argument_value(arguments[argument]) != "false":

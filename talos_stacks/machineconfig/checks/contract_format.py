@@ -138,7 +138,8 @@ def _advice(row: MovedField) -> Advice:
     if row.path[-1] == "extraArgs" and row.path[1] in MOVED_FLAGS:
         return partial(_arguments, row)
     by_value: Mapping[str, Advice] = {"interface": _interfaces, "flannel": _cni}
-    plain = f"use {format_path(row.key)} in a {row.kind}" if row.kind else "remove it"
+    article = "an" if row.kind.startswith("E") else "a"
+    plain = f"use {format_path(row.key)} in {article} {row.kind}" if row.kind else "remove it"
     return by_value.get(row.convert or row.read, plain)
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.contracts.defaults import part_of
@@ -155,6 +156,11 @@ def _file_references(final: FinalConfig) -> Iterator[_FileReference]:
             yield reference
 
 
+def _is_rejected(final: FinalConfig, title: str, path: Path) -> bool:
+    """Return whether Talos rejects a value in a document. From 1.15, its error says where a kubeconfig belongs."""
+    return any(problem.document == title and is_within(path, problem.path) for problem in final.validated[0])
+
+
 def _all_references(final: FinalConfig) -> Iterator[_FileReference]:
     """Yield the files that arguments refer to, and the kubeconfigs of webhooks."""
     for component in COMPONENTS:
@@ -166,7 +172,7 @@ def _all_references(final: FinalConfig) -> Iterator[_FileReference]:
     for root in _WEBHOOKS:
         for title, path, settings in final.all_at(*root):
             for below, value in leaves(settings):
-                if below[-1:] == ("kubeConfigFile",):
+                if below[-1:] == ("kubeConfigFile",) and not _is_rejected(final, title, (*path, *below)):
                     yield _FileReference("apiServer", str(value), title, (*path, *below))
 
 

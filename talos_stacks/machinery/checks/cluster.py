@@ -77,7 +77,7 @@ def _check_etcd(etcd: Values | None, control_plane: bool, problems: Problems) ->
         problems.error("cluster.etcd", "is allowed only on control plane nodes")
         return
     if etcd.get("ca") is None:
-        problems.error("cluster.etcd.ca", "is missing")
+        problems.error("cluster.etcd.ca", "is missing", *_ETCD)
     if etcd.get("subnet") and etcd.get("advertisedSubnets"):
         problems.error(
             "", "cluster.etcd sets both subnet and advertisedSubnets; use only advertisedSubnets", *_ETCD, "subnet"
