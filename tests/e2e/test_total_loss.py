@@ -24,11 +24,10 @@ def test_update_stops_until_the_restore_that_it_names(tmp_path):
         rehearsal.cli("etcd", "snapshot")
         since = len(rehearsal.journal())
         rehearsal.call(reset_node, rehearsal.talosconfig(), node["address"], False)
-        eventually(lambda: node["name"] in rehearsal.machines_with("boot", since), what="the boot")
-        eventually(lambda: "etcd restore" in rehearsal.cli("etcd", "status", fails=True), what="maintenance mode")
+        eventually(lambda: rehearsal.machines_with("maintenance", since), what="maintenance mode")
         with rehearsal.confirming():  # Without a preview, the refresh stores that the node was reset.
             error = rehearsal.pulumi(*UP, "--refresh", fails=True)
-        variable, snapshot = re.search(r"`(\S+) .*talos-stacks etcd restore ([^\s`]+)", error).groups()
+        variable, snapshot = re.search(r"run `(\S+) [^`]*talos-stacks etcd restore ([^\s`]+)", error).groups()
         assert variable.endswith(f"={node['name']}") and "maintenance mode" in rehearsal.cli("status", fails=True)
         with rehearsal.confirming():
             rehearsal.cli("etcd", "restore", snapshot, "--yes")
