@@ -1,6 +1,7 @@
 import asyncio
 import re
 import ssl
+from collections.abc import Callable
 from datetime import datetime, timedelta
 
 import pytest
@@ -12,7 +13,7 @@ from talos_stacks.clients.talos import NotReady, kubernetes
 from talos_stacks.clients.talos.gen import resources_pb2
 from talos_stacks.lifecycle.health import polling
 from talos_stacks.lifecycle.health.cluster import wait_for_healthy_cluster
-from talos_stacks.lifecycle.health.conditions import WORKER, control_plane
+from talos_stacks.lifecycle.health.conditions import WORKER, Condition, control_plane
 from tests.clients.talos import machines
 from tests.clients.talos.machines import FakeCluster
 from tests.clients.talos.pki import Authority
@@ -21,11 +22,19 @@ from tests.clients.talos.polls import ONE_POLL, wait_options
 pytestmark = pytest.mark.slow
 
 
-async def wait(cluster: FakeCluster, **options: object) -> None:
+async def wait(cluster: FakeCluster, before_poll: Callable[[int], None] = lambda _: None, **options: object) -> int:
+    """Wait for the first node, and return the number of polls."""
     first, *peers = cluster.machines
-    await polling.wait(
-        [(first, control_plane(peers))], cluster.credentials, wait_options=wait_options(cluster, **options)
-    )
+    polls = 0
+
+    async def count(*_: object) -> None:
+        nonlocal polls
+        polls += 1
+        before_poll(polls)
+
+    conditions = (Condition("the count", count), *control_plane(peers))
+    await polling.wait([(first, conditions)], cluster.credentials, wait_options=wait_options(cluster, **options))
+    return polls
 
 
 async def unmet(cluster: FakeCluster, **options: object) -> NotReady:
@@ -37,8 +46,7 @@ async def unmet(cluster: FakeCluster, **options: object) -> NotReady:
 
 async def test_healthy_control_plane_passes_in_one_poll() -> None:
     async with machines.cluster() as cluster:
-        await wait(cluster)
-        assert cluster.machines[0].calls.count("Version") == 1
+        assert await wait(cluster) == 1
 
 
 async def test_worker_is_ready_without_etcd() -> None:
@@ -57,8 +65,8 @@ async def test_wait_reports_each_condition_until_healthy() -> None:
         cluster.etcd.members[machine.member_id] = (machine.name, True)
         machine.readyz = 500
 
-        def step(call: str) -> None:
-            match machine.calls.count("Version") if call == "Version" else 0:
+        def step(poll: int) -> None:
+            match poll:
                 case 3:
                     machine.stage = resources_pb2.MACHINE_STAGE_RUNNING
                 case 5:
@@ -68,9 +76,7 @@ async def test_wait_reports_each_condition_until_healthy() -> None:
                 case 9:
                     machine.readyz = 200
 
-        machine.before = step
-        await wait(cluster, report=reports.append)
-        assert machine.calls.count("Version") == 9
+        assert await wait(cluster, step, report=reports.append) == 9
     assert reports == [
         "cp-1 (127.7.0.1): waiting for the node to finish booting",
         "cp-1 (127.7.0.1): waiting for etcd to be healthy",
