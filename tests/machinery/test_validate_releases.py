@@ -72,6 +72,7 @@ OLD_MINOR = {"v1.14.9": True, "v1.15.0": False}
         ("BlackholeRouteConfig name: 10.0.0.1/8", "has host bits", NEW_MINOR),
         (f"{CONTAINER}, mounts: [{{userVolume: {{name: v, destination: /v}}}}]", "inline data volume", NEW_MINOR),
         (f"{CONTAINER}, dependsOn: {{time: true}}", "use lifecycle.dependsOn", NEW_MINOR),
+        ("SysctlConfig params: {a: 2024-01-01}", "quote the date", OLD_MINOR),
         ("UserVolumeConfig name: a, volumeType: tmpfs, provisioning: {maxSize: 1Gi}", "not supported", OLD_MINOR),
         ("ExistingVolumeConfig name: a, discovery: {volumeSelector: {match: system_disk}}", "unknown", OLD_MINOR),
     ],

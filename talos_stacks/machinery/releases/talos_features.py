@@ -128,7 +128,6 @@ rejects_merge_keys = Since(14)
 """``<<`` does not merge into a map of strings."""
 rejects_null_items = Since(14)
 """Lists and maps of structs cannot contain null."""
-rejects_unquoted_dates = Since(14)
 replaces_sizes = Since(15)
 """A percentage in a patch replaces a ``maxSize`` in bytes. Source: config/types/meta/size.go."""
 
@@ -191,3 +190,8 @@ def can_lose_learner_promotion(talos: Version) -> bool:
 def allows_aliased_text(release: Release) -> bool:
     """Return whether a release accepts an alias for a value decoded from text, such as an address or expression."""
     return release[:2] != (1, 13)
+
+
+def rejects_unquoted_dates(release: Release) -> bool:
+    """Return whether a release rejects a date such as 2024-01-01 where it expects a string."""
+    return release[:2] == (1, 14)
