@@ -7,6 +7,7 @@ from talos_stacks.components.changes.network import check_excluded_endpoint
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.final_config import build_shared_config
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state
+from tests.documents import document
 from tests.machineconfig.stacks import IN_FIELDS, errors_and_warnings, raw
 from tests.versions import DEFAULT
 
@@ -52,14 +53,14 @@ def test_preview_names_the_way_to_avoid_the_reboots(tmp_path):
 
 
 def test_patch_that_removes_the_exclusion_gets_a_warning(tmp_path):
-    files = {"controlplane/80-etcd.yaml": "cluster: {etcd: {advertisedSubnets: {$patch: delete}}}"}
-    files["controlplane/81-etcd.yaml"] = "cluster: {etcd: {advertisedSubnets: [192.168.1.0/24]}}"
+    files = {"controlplane/80-etcd.yaml": document("EtcdMemberConfig", advertisedSubnets={"$patch": "delete"})}
+    files["controlplane/81-etcd.yaml"] = document("EtcdMemberConfig", advertisedSubnets=["192.168.1.0/24"])
     errors, warnings = errors_and_warnings(tmp_path, files, **FLOATING)
     (line,) = (line for line in warnings if line.endswith("[floating-endpoint]"))
     assert not errors and "81-etcd.yaml" in line and 'add "!192.168.1.5/32"' in line
 
 
 def test_patch_cannot_widen_exact_addresses(tmp_path):
-    files = {"controlplane/80-etcd.yaml": "cluster: {etcd: {advertisedSubnets: [192.168.1.0/24]}}"}
+    files = {"controlplane/80-etcd.yaml": document("EtcdMemberConfig", advertisedSubnets=["192.168.1.0/24"])}
     errors, _ = errors_and_warnings(tmp_path, files, network=NETWORK | {"exactAddresses": True})
     assert [line for line in errors if "network.exactAddresses does not reach" in line], errors

@@ -12,7 +12,7 @@ from tests.topology.stacks import valid
 DELETIONS = {
     "machine-certificate": ("machine: {certSANs: {$patch: delete}}", "unapplied-certificates"),
     "kubelet-subnets": (one_line("KubeNodeConfig", "nodeIP: {$patch: delete}"), "unapplied-kubelet"),
-    "etcd-subnets": ("cluster: {etcd: {advertisedSubnets: {$patch: delete}}}", "unapplied-etcd"),
+    "etcd-subnets": (one_line("EtcdMemberConfig", "advertisedSubnets: {$patch: delete}"), "unapplied-etcd"),
 }
 
 

@@ -10,7 +10,7 @@ from tests.machineconfig.stacks import BARE_METAL, IN_FIELDS, OLD, errors_and_wa
 LINK = "/dev/disk/by-id/wwn-0x5002538e40f1a2b3"
 ARGUMENTS = "machine: {install: {extraKernelArgs: [mitigations=off]}}"
 OIDC = {"apiServer__oidc": {"issuer": "https://login.example.net", "clientId": "kubernetes"}}
-ETCD = "cluster: {etcd: {advertisedSubnets: [%s]}}"
+ETCD = "{apiVersion: v1alpha1, kind: EtcdMemberConfig, advertisedSubnets: [%s]}"
 
 
 def data_disk(device: str) -> str:

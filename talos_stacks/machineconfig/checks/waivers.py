@@ -193,8 +193,10 @@ def _report_if_unused(index: int, waiver: Waiver, findings: Iterable[Finding]) -
 
 def _covers(waiver: Waiver, finding: Finding) -> bool:
     end = NARROWED_CHECKS.get(waiver.check) if finding.check.startswith("unapplied-") else None
+    location = finding.location
+    field = v1alpha1_field_of(location.document, location.path) or location.path
     return (
-        (waiver.check == finding.check or (end is not None and finding.location.path[-len(end) :] == end))
+        (waiver.check == finding.check or (end is not None and field[-len(end) :] == end))
         and (waiver.node is None or waiver.node in finding.location.nodes)
         and (waiver.path is None or waiver.path == waiver_path(finding))
         and waiver.value in (None, finding.value)

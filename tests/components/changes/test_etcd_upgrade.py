@@ -20,6 +20,7 @@ from tests.components.changes.support import (
     versions,
     waive,
 )
+from tests.documents import document
 from tests.versions import CONTRACT_1_13
 
 pytestmark = pytest.mark.slow
@@ -56,9 +57,10 @@ def test_pinned_image_allows_the_talos_downgrade(patches):
 def test_image_of_an_earlier_minor_version_is_rejected(patches):
     running = ETCD[DEFAULT_TALOS.contract]
     earlier = replace(running, minor=running.minor - 1)
-    pin(patches, f"{earlier}.12")
+    member = document("EtcdMemberConfig", image=f"registry.k8s.io/etcd:{earlier}.12")
+    (patches / "controlplane/90-etcd.yaml").write_text(member)
     (error,) = errors_for(unchanged, patches=patches)
-    assert error.startswith("patches/controlplane/90-etcd.yaml:1 (") and f"from {running} back to {earlier}" in error
+    assert error.startswith("patches/controlplane/90-etcd.yaml:3 (") and f"from {running} back to {earlier}" in error
 
 
 def test_image_cannot_be_pinned_during_the_talos_upgrade(patches):

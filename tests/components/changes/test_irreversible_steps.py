@@ -10,6 +10,7 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, ETCD
 from talos_stacks.state.deployed import DeployedState
 from tests.components.changes.support import PLATFORM, change_of, edit_node, unchanged, versions
+from tests.documents import document
 from tests.topology.stacks import valid
 from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT
 
@@ -37,7 +38,7 @@ def test_steps_follow_from_the_stack_file(edit, state, steps):
 
 def test_patch_release_of_etcd_is_a_step(patches):
     image = f"registry.k8s.io/etcd:{ETCD[DEFAULT_TALOS.contract]}.12"
-    (patches / "controlplane/70-etcd.yaml").write_text(f"cluster: {{etcd: {{image: '{image}'}}}}\n")
+    (patches / "controlplane/70-etcd.yaml").write_text(document("EtcdMemberConfig", image=image))
     assert irreversible_steps(change_of(patches=patches), ()) == ["change of the etcd version"]
 
 

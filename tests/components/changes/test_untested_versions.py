@@ -37,7 +37,7 @@ def one_worker(cluster):
         (BOTH | {"talos": KNOWN["talos"]}, f"is not supported by Talos {KNOWN['talos']}"),
         (TALOS | {"talos": f"v1.{NEXT_TALOS.minor + 1}.0"}, "is not a supported Talos version"),
         (TALOS | {"kubernetes": f"v1.{NEXT_KUBERNETES.minor + 1}.0"}, f"is not supported by Talos {TALOS['talos']}"),
-        (TALOS | {"kubernetes": "v1.32.9"}, "use a version from v1.33 to v1.38"),
+        (TALOS | {"kubernetes": "v1.32.9"}, "use a version from v1.34 to v1.39"),
         (TALOS | {"contract": str(NEXT_TALOS)}, f"is unknown to talos-stacks; use {NEWEST_TALOS}"),
     ],
 )
@@ -54,9 +54,9 @@ def test_setting_permits_only_the_next_version_on_a_known_contract(tmp_path, val
         ("", {"versions": KNOWN | {"allowUntested": True}}, "has no effect"),
         ("", {"images": {"default": {"extensions": ["siderolabs/brand-new"]}}}, "is not a known system extension"),
         (document("KubeAPIServerConfig", extraArgs={"brand-new": "a"}), {}, "may not start"),
-        ("cluster: {etcd: {extraArgs: {brand-new: a}}}", {}, f"etcd of Talos {BOTH['talos']} may not start"),
-        ("cluster: {etcd: {extraArgs: {cipher-suites: a}}}", {}, f"behaves like {NEWEST_TALOS}"),
-        ("cluster: {etcd: {image: 'example.net/etcd:v3.5.26'}}", {}, f"behaves like {NEWEST_TALOS}"),
+        (document("EtcdMemberConfig", extraArgs={"unheard": "a"}), {}, f"etcd of Talos {BOTH['talos']} may not start"),
+        (document("EtcdMemberConfig", extraArgs={"cipher-suites": "a"}), {}, f"behaves like {NEWEST_TALOS}"),
+        (document("EtcdMemberConfig", image="example.net/etcd:v3.5.26"), {}, f"behaves like {NEWEST_TALOS}"),
     ],
 )
 def test_check_without_data_only_warns(tmp_path, patch, changes, expected):
@@ -79,8 +79,8 @@ def test_snapshot_comes_first(old, edit):
 
 
 def test_next_talos_must_support_the_running_kubernetes():
-    (error,) = errors(change(KNOWN | {"kubernetes": "v1.32.9"}, versions(**TALOS | {"kubernetes": "v1.33.4"}), backup))
-    assert f"{TALOS['talos']} does not support Kubernetes v1.32.9" in error
+    (error,) = errors(change(KNOWN | {"kubernetes": "v1.33.9"}, versions(**TALOS | {"kubernetes": "v1.34.4"}), backup))
+    assert f"{TALOS['talos']} does not support Kubernetes v1.33.9" in error
 
 
 def test_cluster_on_the_untested_version_can_change_without_a_backup():

@@ -41,7 +41,7 @@ def test_second_node_gets_the_settings_of_a_single_node(tmp_path: Path) -> None:
         own=(LINK, NAME, document("KubeNodeConfig") + "annotations: {{example.net/at: {address}}}"),
         all=(TUNING, volume, document("KubeletConfig", config={"maxPods": 200})),
         controlplane=(
-            "cluster: {etcd: {extraArgs: {election-timeout: '2000'}}}",
+            document("EtcdMemberConfig", extraArgs={"election-timeout": "2000"}),
             document("KubeNodeConfig", taints={"node-role.kubernetes.io/control-plane": {"$patch": "delete"}}),
         ),
     )

@@ -2,9 +2,9 @@
 
 import asyncio
 import contextlib
-import json
 
 from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdError
+from tests.documents import document
 
 MIB = 2**20
 _KEPT_ENTRIES = 5000
@@ -14,7 +14,7 @@ _WRITERS = 20
 
 def quota_patch(size: int) -> str:
     """Return the patch of the guide that sets the quota."""
-    return json.dumps({"cluster": {"etcd": {"extraArgs": {"quota-backend-bytes": str(size)}}}})
+    return document("EtcdMemberConfig", extraArgs={"quota-backend-bytes": str(size)})
 
 
 async def fill_database(member: EtcdClient) -> None:
