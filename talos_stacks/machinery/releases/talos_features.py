@@ -128,6 +128,8 @@ rejects_merge_keys = Since(14)
 """``<<`` does not merge into a map of strings."""
 rejects_null_items = Since(14)
 """Lists and maps of structs cannot contain null."""
+resets_omitted_booleans = Since(15)
+"""A patch resets a plain boolean that it omits. Older releases do too, but their deployed configs must not change."""
 replaces_sizes = Since(15)
 """A percentage in a patch replaces a ``maxSize`` in bytes. Source: config/types/meta/size.go."""
 
