@@ -15,7 +15,7 @@ from talos_stacks.core.trees import once_per_object
 from talos_stacks.machinery.decode import can_merge
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.go_formats import Url, parse_go_url
-from talos_stacks.machinery.releases.talos_features import keeps_omitted_values, replaces_sizes
+from talos_stacks.machinery.releases.talos_features import keeps_omitted_values, replaces_sizes, resets_omitted_booleans
 from talos_stacks.machinery.structure import Field, ListOf, MapOf, Release, Scalar, Struct, Type
 from talos_stacks.machinery.values import deep_copy
 
@@ -46,7 +46,8 @@ def _special_fields(kind: Struct, *, release: Release) -> tuple[set[str], set[st
     scalars = {name: item for name, item in required.items() if isinstance(item, Scalar)}
     unmergeable = {name for name, item in scalars.items() if not can_merge(release, item.name)}
     if keeps_omitted_values(release):
-        return unmergeable, set()
+        booleans = {name for name, item in scalars.items() if item.name == "bool"}
+        return unmergeable, booleans if resets_omitted_booleans(release) else set()
     overwritten = {name for name, item in scalars.items() if item.kind.always_overwritten}
     sections = {name: item for name, item in required.items() if isinstance(item, Struct)}
     return unmergeable, overwritten | {

@@ -186,3 +186,10 @@ def test_uncopyable_value_blocks_later_patches(value: str) -> None:
     generate_text(patch)
     with pytest.raises(ConfigError, match="cannot apply a patch after one with an unquoted date"):
         generate_text(patch, "machine: {token: a}\n")
+
+
+@pytest.mark.parametrize(("version", "security"), [("v1.14", {"machinedAccess": True}), ("v1.15", {})])
+def test_later_patch_turns_a_plain_boolean_off_from_talos_1_15(version: str, security: dict[str, bool]) -> None:
+    patch = "{apiVersion: v1alpha1, kind: ContainerConfig, name: a, security: {machinedAccess: %s}}"
+    text = generate_text(patch % "true", patch % "false", talos_version=version)
+    assert parse_configuration(text).of_kind("ContainerConfig")[0].values["security"] == security

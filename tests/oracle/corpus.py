@@ -25,6 +25,7 @@ from tests.oracle.patches import (
     NEWEST,
     PATCH_RELEASE,
     documents,
+    overlapping_patches,
     patches,
     sample_values,
     scalar_templates,
@@ -181,6 +182,17 @@ def random_cases(seed: int, count: int) -> list[GenerateCase | ParseCase]:
         pairs.append(ParseCase(f"{location} read", variants[0], COMPARED_RELEASES[-1]))
         pairs += parse_cases(f"{location} alone", documents(seed, number))
     return pairs
+
+
+def merge_cases(seed: int, count: int) -> list[GenerateCase | ParseCase]:
+    """Return cases that merge two variants of the same documents, with the newest release."""
+    return [
+        GenerateCase(
+            f"merged {seed}/{number}",
+            texts.arguments(*overlapping_patches(seed, number), talos_version=str(NEWEST_TALOS)),
+        )
+        for number in range(count)
+    ]
 
 
 def edge_cases(step: int) -> list[GenerateCase | ParseCase]:

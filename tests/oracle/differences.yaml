@@ -90,3 +90,20 @@
       machine: {token: ::1}
   like: '[{,] ?\w+: ::'
   reason: Talos 1.15 accepts an unquoted value that starts with two colons in a flow map; we require quotes
+- patches:
+    - |
+      machine: {env: {a: -}}
+  like: '[:\[,] ?-[,}\]]'
+  reason: Talos 1.15 rejects a lone hyphen at the end of a flow item; nodes receive our output, where it is quoted
+- patches:
+    - |
+      {apiVersion: v1alpha1, kind: ContainerConfig, name: a, security: {seccompProfile: unconfined}}
+    - |
+      {apiVersion: v1alpha1, kind: ContainerConfig, name: a, security: {seccompProfile: {}}}
+  like: 'seccompProfile: (""|\{\})'
+  reason: Talos ignores an empty seccomp profile in a later patch; we return to the default profile, as the patch says
+- patches:
+    - |
+      {apiVersion: v1alpha1, kind: SeccompProfileConfig, name: a, profile: {x: {1: a}}}
+  like: 'profile: .*\{1: a\}'
+  reason: Talos crashes when it patches a config with a numeric key in a seccomp profile, although it can read one

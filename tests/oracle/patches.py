@@ -201,6 +201,13 @@ def documents(seed: int, number: int) -> str:
     return expand_documents(rng.choice(LINES["documents"]), rng)
 
 
+def overlapping_patches(seed: int, number: int) -> tuple[str, str]:
+    """Return two patches from one template in words.yaml, so that their documents are merged."""
+    rng = random.Random(f"{seed}/{number} merged")
+    template = LINES["documents"][number % len(LINES["documents"])]
+    return expand_documents(template, rng), expand_documents(template, rng)
+
+
 def expand_documents(template: str, rng: random.Random) -> str:
     """Write the documents of a template. Each has its kind and its fields, and ` --- ` separates them."""
     texts = []

@@ -18,7 +18,8 @@ pytestmark = pytest.mark.needs("talos-library")
 
 LISTED: list[dict[str, Any]] = yaml.safe_load((Path(__file__).parent / "differences.yaml").read_text(encoding="utf-8"))
 SEED = 66
-COUNT = 2000
+COUNT = 1500
+MERGE_COUNT = 400
 STEP = 20
 FUZZ_COUNT = int(os.environ.get("FUZZ_ORACLE") or 0)
 """The number of new random patches that `make fuzz-oracle` requests."""
@@ -75,6 +76,11 @@ def test_encryption_modes_match_the_library(record_property: RecordProperty) -> 
 def test_random_patches_match_the_library(record_property: RecordProperty) -> None:
     seed, count = (random.randrange(1 << 32), FUZZ_COUNT) if FUZZ_COUNT else (SEED, COUNT)
     compare(corpus.random_cases(seed, count), record_property)
+
+
+def test_merged_documents_match_the_library(record_property: RecordProperty) -> None:
+    seed, count = (random.randrange(1 << 32), FUZZ_COUNT) if FUZZ_COUNT else (SEED, MERGE_COUNT)
+    compare(corpus.merge_cases(seed, count), record_property)
 
 
 def test_yaml_url_and_cel_edge_cases_match_the_library(record_property: RecordProperty) -> None:
