@@ -16,7 +16,7 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, drain, ownership
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, drain, ownership
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, read_pending
 from talos_stacks.clients.kubernetes.drain import DrainError
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, cordon, last_heartbeat, nodes, uncordon
@@ -407,6 +407,14 @@ async def test_own_patch_is_no_takeover_and_survives_an_apply(client: Client) ->
     await client.apply(f"{MAPS}/own", config_map(a="applied"), force=True)
     assert list((await apply(client, config_map(a="2"))).taken_over.values()) == ["talos-stacks"]
     await client.delete(f"{MAPS}/own")
+
+
+async def test_node_tells_our_labels_from_those_of_others(client: Client) -> None:
+    path = "/api/v1/nodes/cp1"
+    await client.merge(f"{path}?fieldManager=kubectl", {"metadata": {"labels": {"theirs": ""}}})
+    patched = Node.of(await client.merge(path, {"metadata": {"labels": {"ours": "", "theirs": ""}}}))
+    await client.merge(path, {"metadata": {"labels": {"ours": None, "theirs": None}}})
+    assert patched.own_labels & {"ours", "theirs"} == {"ours"}
 
 
 async def test_object_adopted_by_argo_cd_is_never_overwritten(client: Client) -> None:
