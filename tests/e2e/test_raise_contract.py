@@ -1,11 +1,11 @@
-"""A running cluster moves from contract v1.11 to v1.14."""
+"""A running cluster moves from contract v1.11 to v1.14, and from there to v1.15."""
 
 import re
 from pathlib import Path
 
 import pytest
 
-from talos_stacks.machinery import parse_configuration
+from talos_stacks.machinery import Configuration, parse_configuration
 from tests.cli.raise_contract.support import UNAVOIDABLE
 from tests.e2e.support.rehearsal import Rehearsal
 
@@ -18,9 +18,9 @@ def identities(cluster: Rehearsal) -> list[object]:
     return [(config.hostname, *(config.find(*field.split(".")) for field in _IDENTITY)) for config in configs]
 
 
-def small_cluster(folder: Path, talos: str) -> Rehearsal:
+def small_cluster(folder: Path, talos: str, contract: str = "v1.11") -> Rehearsal:
     cluster = Rehearsal(folder)
-    cluster.topology["versions"] = {"talos": talos, "kubernetes": "v1.35.0", "contract": "v1.11"}
+    cluster.topology["versions"] = {"talos": talos, "kubernetes": "v1.35.0", "contract": contract}
     cluster.topology["nodes"] = [cluster.node("lab-controlplane-01"), cluster.node("lab-worker-01")]
     cluster.patch("all/70-pods.yaml", "machine: { kubelet: { extraConfig: { maxPods: 200 } } }\n")
     cluster.save()
@@ -56,3 +56,20 @@ def test_raise_to_v1_12_announces_its_reboots_on_talos_1_13(tmp_path: Path) -> N
         cluster.up()
         assert sorted(cluster.machines_with("reboot", since)) == ["lab-controlplane-01", "lab-worker-01"]
         assert (identities(cluster), cluster.steps()) == (before, {})
+
+
+def test_raise_to_v1_15_neither_restarts_etcd_nor_changes_its_settings(tmp_path: Path) -> None:
+    def control_plane() -> Configuration:
+        return parse_configuration(cluster.configurations()["lab-controlplane-01"])
+
+    rehearsal = small_cluster(tmp_path, "v1.15.0", "v1.14")
+    rehearsal.patch("all/70-pods.yaml", "apiVersion: v1alpha1\nkind: KubeletConfig\nconfig: { maxPods: 200 }\n")
+    rehearsal.patch("controlplane/70-etcd.yaml", "cluster: { etcd: { extraArgs: { election-timeout: '2000' } } }\n")
+    with rehearsal.deployed() as cluster:
+        before, since = control_plane().find("cluster", "etcd"), len(cluster.journal())
+        cluster.cli("raise-contract", "--yes")
+        assert "contract v1.14 to v1.15, as proven by" in cluster.up()
+        assert control_plane().of_kind("EtcdMemberConfig")
+        assert control_plane().find("cluster", "etcd") == before
+        assert [cluster.machines_with(event, since) for event in ("etcd-down", "etcd-up", "reboot")] == [[], [], []]
+        assert (cluster.steps(), cluster.journal("violation")) == ({}, [])
