@@ -143,7 +143,8 @@ def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal, count: int) -> N
         rehearsal.patch("controlplane/90-quota.yaml", quota_patch(4096 * MIB))
         assert "etcd has a NOSPACE alarm" in rehearsal.cli("up", "--yes")
         control_planes = [node["name"] for node in nodes if node["role"] == "controlplane"]
-        assert sorted(rehearsal.machines_with("boot", since)) == sorted(control_planes)
+        assert sorted(rehearsal.machines_with("etcd-up", since)) == sorted(control_planes)
+        assert rehearsal.machines_with("boot", since) == []
         assert "cleared the NOSPACE alarm" in rehearsal.cli("etcd", "disarm")
         rehearsal.call(etcd_api.write, identity, ADDRESS)
         rehearsal.cli("etcd", "status")
