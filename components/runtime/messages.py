@@ -3,7 +3,7 @@
 import contextlib
 import signal
 import threading
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cache
 from typing import Any
 
@@ -26,6 +26,7 @@ from .registry import current_program
 
 _MAX_NAMES = 5
 _ENDPOINT_MANUAL = "docs/how-to/networking.md#kubernetes-api-endpoint"
+ERASURE_MANUAL = "docs/reference/changes.md#what-an-update-may-erase"
 _INTERRUPTED = "the update was interrupted, and a node may stay cordoned; run `pulumi up` again to continue"
 _PROBE_SECONDS = 2
 """The language host kills the program five seconds after its signal."""
@@ -56,6 +57,14 @@ def removal_suffix(topology: Topology, name: str) -> str:
             steps.append(f"give the cluster an endpoint that outlives it ({_ENDPOINT_MANUAL})")
         steps.append("add a second control plane")
     return f"; before {name} can leave, {join_names(steps)}" if steps else ""
+
+
+def replacement_hint(topology: Topology, names: Sequence[str]) -> str:
+    """Return the fix for a change that needs new machines. The command works only if ``names`` has all their nodes."""
+    command = f"talos-stacks replace {' '.join(names)} --stack {pulumi.get_stack()}"
+    order = ", which replaces one node at a time" if len(names) > 1 else ""
+    obstacles = "".join(removal_suffix(topology, name) for name in names)
+    return f"undo that change; to erase {name_list(names)}, run `{command}`{order}{obstacles} ({ERASURE_MANUAL})"
 
 
 class PlanNote(str):
