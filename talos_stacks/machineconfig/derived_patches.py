@@ -20,6 +20,7 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.model import PATCH, Patch
 from talos_stacks.machineconfig.version_changes.conditions import NAMESERVERS
 from talos_stacks.machinery.releases.talos_features import has_resolver_document, uses_uki_cmdline
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.topology import Node, Topology
 
 ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
@@ -46,7 +47,7 @@ def _missing_arguments(patches: NodePatches) -> list[str]:
     if any(entry.get(PATCH) is not None for entry in lists):
         return [*arguments]  # an import deletes them to keep the node's config, which fails unless they exist
     default = uses_uki_cmdline(patches.topology.versions.contract)
-    *_, uses_image = default, *(entry.text.lower() == "true" for _, entry in patches.fields(*USE_UKI_CMDLINE))
+    *_, uses_image = default, *(bool(parse_boolean(entry.text)) for _, entry in patches.fields(*USE_UKI_CMDLINE))
     own = {item.text for entry in lists for item in entry.items}
     return [] if uses_image else [argument for argument in arguments if argument not in own]
 

@@ -12,6 +12,7 @@ from typing import Protocol
 from talos_stacks.core.secrets.formats import is_sensitive_name
 from talos_stacks.findings import Path
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.booleans import YAML_1_1_BOOLEANS
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode, alias_of, compose
 from talos_stacks.machinery.yaml.resolve import resolve_plain
 
@@ -21,7 +22,7 @@ _PROPERTIES = re.compile(r"(?:[&!]\S*\s+)*")
 _NOT_IN_YAML = re.compile("[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]")
 """Characters that JSON leaves unescaped, but that YAML forbids or treats as line breaks."""
 _YAML_KEY = re.compile(r"values|valuesContent|.*\.(?:ya?ml|json)")
-_OTHER_TYPES = frozenset(("", "y", "n", "yes", "no", "on", "off", "<<", "="))
+_OTHER_TYPES = frozenset(("", "<<", "=", *YAML_1_1_BOOLEANS))
 """Kubernetes reads manifests as YAML 1.1, in which these are no strings either."""
 _NUMBER = re.compile(r"0|[1-9][0-9]{0,14}|true|false")
 _TEXT_KEYS = frozenset(("annotations", "args", "command", "data", "labels", "name", "stringData", "value"))

@@ -28,6 +28,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patc
 from talos_stacks.machineconfig.redaction import NAMES_A_KEY
 from talos_stacks.machineconfig.render import has_content
 from talos_stacks.machinery.errors import ConfigError
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, SequenceNode
 
@@ -166,7 +167,7 @@ def _plain(entry: Entry, path: tuple[str, ...] = ()) -> Any:
         return [_plain(item, path) for item in entry.items]
     if entry.is_empty:
         return "" if len(path) == 2 and path[0] in _DATA_KEYS else None
-    return entry.text.lower() in ("true", "yes", "on") if path in _BOOLEANS else entry.text
+    return bool(parse_boolean(entry.text)) if path in _BOOLEANS else entry.text
 
 
 @dataclass(frozen=True)

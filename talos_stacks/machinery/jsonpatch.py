@@ -11,6 +11,7 @@ from typing import Any, TypeAlias
 
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.values import deep_copy
+from talos_stacks.machinery.yaml.booleans import YAML_1_1_BOOLEANS
 from talos_stacks.machinery.yaml.emit import Argument, Verbatim
 from talos_stacks.machinery.yaml.resolve import resolve_plain
 
@@ -100,8 +101,8 @@ def _to_tree(value: Any) -> Any:
         return [_to_tree(item) for item in value]
     if value is None:
         return None
-    if isinstance(value, Argument) and value.lower() in ("y", "yes", "on", "n", "no", "off"):
-        return Scalar("true" if value.lower() in ("y", "yes", "on") else "false")
+    if isinstance(value, Argument) and value in YAML_1_1_BOOLEANS:
+        return Scalar("true" if YAML_1_1_BOOLEANS[value] else "false")
     if isinstance(value, Verbatim) and isinstance(number := resolve_plain(value)[1], int):
         return Scalar(int(number))
     if isinstance(value, str):

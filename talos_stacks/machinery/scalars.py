@@ -9,12 +9,11 @@ from ipaddress import ip_interface
 from typing import Any
 
 from talos_stacks.machinery import go_formats
+from talos_stacks.machinery.yaml.booleans import YAML_1_1_BOOLEANS
 from talos_stacks.machinery.yaml.emit import Verbatim
 from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value, text_of
 
-_TRUE = frozenset(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"))
 _NUMBER = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
-_FALSE = frozenset(("n", "N", "no", "No", "NO", "off", "Off", "OFF"))
 
 
 def _read_argument(node: ScalarNode) -> str:
@@ -30,10 +29,8 @@ def _read_bool(node: ScalarNode) -> bool:
     value = scalar_value(node)
     if isinstance(value, bool):
         return value
-    if value in _TRUE:
-        return True
-    if value in _FALSE:
-        return False
+    if value in YAML_1_1_BOOLEANS:
+        return YAML_1_1_BOOLEANS[value]
     raise ValueError("true or false")
 
 

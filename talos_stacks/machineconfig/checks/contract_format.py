@@ -7,7 +7,6 @@ from functools import partial
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Finding, Path, format_path, join_names
-from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.contracts.defaults import kept_kinds, part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
@@ -31,6 +30,7 @@ from talos_stacks.machinery.moved_fields import (
 )
 from talos_stacks.machinery.releases.talos_features import merges_sequentially, uses_documents
 from talos_stacks.machinery.values import get
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 
 Advice = str | Callable[[Entry], str]
 """A hint, or a function that derives it from the field's value."""
@@ -71,7 +71,7 @@ _VOLUME_NAME = re.compile(r"[A-Za-z0-9-]{1,34}")
 
 
 def _switch(if_true: str, if_false: str) -> Advice:
-    return lambda entry: if_true if entry.text.lower() in TRUE_WORDS else if_false
+    return lambda entry: if_true if parse_boolean(entry.text) else if_false
 
 
 def _stack_key(key: str) -> str:
@@ -125,7 +125,7 @@ def _documents_of(interface: Entry) -> Iterator[str]:
 
 
 def _is_on(entry: Entry | None) -> bool:
-    return entry is not None and (bool(entry.keys) or entry.text.lower() in TRUE_WORDS)
+    return entry is not None and bool(entry.keys or parse_boolean(entry.text))
 
 
 def _advice(row: MovedField) -> Advice:
@@ -169,7 +169,7 @@ def _hint_for_older_contract(kind: str, entry: Entry) -> str:
     field = v1alpha1_field_of(kind, entry.path)
     if field is None:
         return ""
-    name, is_on = format_path(field), entry.text.lower() in TRUE_WORDS
+    name, is_on = format_path(field), bool(parse_boolean(entry.text))
     if field in _STACK_KEYS:
         return _stack_key(_STACK_KEYS[field])
     if is_within(field, *MACHINE_SECRET_PATHS) or kind == "KubeFlannelCNIConfig":

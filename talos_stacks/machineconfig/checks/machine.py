@@ -16,6 +16,7 @@ from talos_stacks.machinery.releases.talos_features import (
     uses_hostname_document,
     uses_uki_cmdline,
 )
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.topology import Topology
 from talos_stacks.topology.role import worker_may_set
 
@@ -66,7 +67,7 @@ def check_hostname(node_patches: NodePatches) -> Iterator[Finding]:
 
 def _names_node(hostname: str, node_patches: NodePatches) -> bool:
     """Return whether the Node gets the node's name. Talos lowercases a hostname, and by default drops its domain."""
-    keeps_domain = any(entry.text == "true" for _, entry in node_patches.fields(*_REGISTER_WITH_FQDN))
+    keeps_domain = any(parse_boolean(entry.text) for _, entry in node_patches.fields(*_REGISTER_WITH_FQDN))
     return (hostname if keeps_domain else hostname.partition(".")[0]).lower() == node_patches.node.name
 
 
@@ -130,7 +131,7 @@ def check_grub_only_arguments(node_patches: NodePatches) -> Iterator[Finding]:
 
 
 def _allows_kernel_arguments(node_patches: NodePatches) -> bool:
-    is_turned_off = [entry.text for _, entry in node_patches.fields(*USE_UKI_CMDLINE)][-1:] == ["false"]
+    is_turned_off = [parse_boolean(entry.text) for _, entry in node_patches.fields(*USE_UKI_CMDLINE)][-1:] == [False]
     return is_turned_off or not uses_uki_cmdline(node_patches.topology.versions.contract)
 
 

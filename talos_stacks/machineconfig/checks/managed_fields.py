@@ -9,7 +9,6 @@ from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.checks.expected_settings import SETTINGS, Exact, Form, Setting
-from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD, has_wide_waiver
 from talos_stacks.machineconfig.contracts.defaults import part_of
@@ -21,6 +20,7 @@ from talos_stacks.machineconfig.redaction import looks_secret
 from talos_stacks.machinery.fields import mapping_at
 from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, ImageRef
 from talos_stacks.machinery.values import get
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 
 _KUBELET_IMAGE = ("machine", "kubelet", "image")
 _FORMER_FIELDS: dict[Path, tuple[str, ...]] = {
@@ -89,7 +89,7 @@ def _field_text(part: PatchPart, entry: Entry) -> str:
     if mapping is None or mapping.key != entry.path:
         return entry.text
     is_flag = entry.path[-1] == "enabled"
-    return _text(mapping.convert(entry.text.lower() in TRUE_WORDS if is_flag else entry.text))
+    return _text(mapping.convert(bool(parse_boolean(entry.text)) if is_flag else entry.text))
 
 
 def _field_findings(final: FinalConfig, key: str, form: Form, exact: Exact) -> Iterator[Finding]:

@@ -17,9 +17,8 @@ from talos_stacks.machineconfig.model import PATCH, Entry
 from talos_stacks.machineconfig.version_changes.conditions import SEARCH_DOMAINS
 from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
 from talos_stacks.machinery.releases.talos_features import applies_dhcp_search_domains, keeps_empty_search_domains
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.machinery.yaml.load import SequenceNode
-
-TRUE_WORDS = ("true", "yes", "on")
 
 
 def check_node_addresses(node_patches: NodePatches) -> Iterator[Finding]:
@@ -47,7 +46,7 @@ def check_dhcp(node_patches: NodePatches) -> Iterator[Finding]:
     action, source = ("disables", "DHCP") if leases else ("enables", "the stack file")
     for part, entry, name in named_interfaces(node_patches):
         dhcp = entry.get("dhcp")
-        if name.text == own and dhcp and not dhcp.is_empty and (dhcp.text.lower() in TRUE_WORDS) is not leases:
+        if name.text == own and dhcp and not dhcp.is_empty and bool(parse_boolean(dhcp.text)) is not leases:
             message = f"{action} DHCP on {part.format_value(name)}, which gets {address} from {source}"
             yield node_patches.finding(part, dhcp, message, "remove it")
     facts = node_patches.facts

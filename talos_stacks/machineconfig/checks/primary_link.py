@@ -15,11 +15,11 @@ from talos_stacks.machineconfig.checks.interfaces import (
     named_interfaces,
     vlan_id_of,
 )
-from talos_stacks.machineconfig.checks.network import TRUE_WORDS
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.link_settings import bond_settings
 from talos_stacks.machineconfig.model import Entry
 from talos_stacks.machinery.cel.evaluate import evaluate
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.topology import Link
 from talos_stacks.topology.links import DEFAULT_MTU, vlan_name
 
@@ -28,7 +28,6 @@ _LINK_ONLY_KEYS = ("addresses", "cidr", "dhcp", "vlans", "vip", "bridge", "bond"
 _HINT = "use another interface"
 _MEMBER_KEYS = ("interfaces", "deviceSelectors", "links")
 _LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig")
-_FALSE_WORDS = ("false", "no", "off")
 _DEFAULT_DESTINATIONS = ("", "0.0.0.0/0", "::/0")
 _DEFAULT_METRICS = ("", "0", "1024")
 """The spellings of the metric that Talos gives a route by default."""
@@ -141,9 +140,9 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
         if entry in (primary.entry, primary.holder) or not (is_the_link or name.text == _holder_name(node_patches)):
             continue
         ignored = f"makes Talos ignore the primary link ({primary.location}), leaving it without an address"
-        yield from _flag_findings(node_patches, part, entry, "ignore", TRUE_WORDS, ignored)
+        yield from _flag_findings(node_patches, part, entry, "ignore", ignored, value=True)
         turned_off = f"takes down the primary link ({primary.location}), which holds the node's address"
-        yield from _flag_findings(node_patches, part, entry, "up", _FALSE_WORDS, turned_off)
+        yield from _flag_findings(node_patches, part, entry, "up", turned_off, value=False)
         if is_the_link and link is not None:
             location = primary.part.location_of(primary.entry)
             yield from _mtu_findings(node_patches, location, part, entry, link.mtu or DEFAULT_MTU, "the link's mtu")
@@ -158,7 +157,7 @@ def check_primary_link(node_patches: NodePatches) -> Iterator[Finding]:
                 message = (
                     f"enables DHCP on the primary link ({primary.location}), which gets {address} from the stack file"
                 )
-                yield from _flag_findings(node_patches, part, holder, "dhcp", TRUE_WORDS, message)
+                yield from _flag_findings(node_patches, part, holder, "dhcp", message, value=True)
 
 
 def _named_links(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
@@ -245,11 +244,11 @@ def _address_findings(
 
 
 def _flag_findings(
-    node_patches: NodePatches, part: PatchPart, entry: Entry, key: str, words: tuple[str, ...], message: str
+    node_patches: NodePatches, part: PatchPart, entry: Entry, key: str, message: str, *, value: bool
 ) -> Iterator[Finding]:
-    """Report a boolean key whose value is one of ``words``."""
+    """Report a boolean key that has ``value``."""
     switch = entry.get(key)
-    if switch is not None and switch.text.lower() in words:
+    if switch is not None and parse_boolean(switch.text) is value:
         yield node_patches.finding(part, switch, message, "remove it")
 
 

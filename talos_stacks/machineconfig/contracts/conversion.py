@@ -23,6 +23,7 @@ from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.topology.links import vlan_name
 
 ALIAS_KIND = "LinkAliasConfig"
@@ -118,10 +119,10 @@ def _as_public(value: Any) -> Any:
 
 def _is_true(value: Any) -> bool:
     """Read a boolean in any spelling that Talos accepts. Raises NotMechanicalError."""
-    word = "false" if value is None else str(value).lower()
-    if word not in ("true", "yes", "y", "on", "false", "no", "n", "off"):
+    boolean = False if value is None else parse_boolean(str(value))
+    if boolean is None:
         raise NotMechanicalError
-    return word in ("true", "yes", "y", "on")
+    return boolean
 
 
 def _decode_pem(value: Any) -> str:

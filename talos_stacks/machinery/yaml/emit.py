@@ -12,6 +12,8 @@ from functools import lru_cache
 from math import isfinite
 from typing import Any
 
+from talos_stacks.machinery.yaml.booleans import BOOLEANS, YAML_1_1_BOOLEANS
+
 _DATE = r"(\d{4})-(\d{1,2})-(\d{1,2})"
 _TIME = r"(\d{1,2}):(\d{1,2}):(\d{1,2})(?:[.,](\d+))?"
 _STAMP = re.compile(rf"{_DATE}(?:[Tt]{_TIME}(Z|[-+]\d{{2}}:\d{{2}})| +{_TIME})?", re.ASCII)
@@ -26,12 +28,10 @@ _BYTES = re.compile(r"[\udc80-\udcff]")
 _INDICATOR = re.compile(r"[#,\[\]{}&*!|>'\"%@`]|[?:-](?:[ \t]|\Z)|---|\.\.\.")
 _INNER_INDICATOR = re.compile(r":(?:[ \t]|\Z)|[ \t\n]#")
 # Words that a parser would not read as strings. YAML 1.1 parsers fail on `=`, which Talos leaves unquoted.
-_YAML_1_1_BOOLS = frozenset(
-    word for base in ("yes", "no", "on", "off", "y", "n") for word in (base, base.capitalize(), base.upper())
-)
-_RESERVED_WORDS = _YAML_1_1_BOOLS | {
-    *(word for base in ("true", "false", "null") for word in (base, base.capitalize(), base.upper())),
-    *("", "~", "<<", "=", ".nan", ".NaN", ".NAN"),
+_RESERVED_WORDS = {
+    *BOOLEANS,
+    *YAML_1_1_BOOLEANS,
+    *("", "~", "null", "Null", "NULL", "<<", "=", ".nan", ".NaN", ".NAN"),
 }
 _INFINITE = frozenset(sign + word for sign in ("", "+", "-") for word in (".inf", ".Inf", ".INF"))
 _INTEGER = re.compile(r"[-+]?(?:0[xX][0-9a-fA-F]+|0[bB][01]+|0[oO]?[0-7]+)")
@@ -175,7 +175,9 @@ def _format_float(value: float) -> str:
 
 def _format_string(value: str, indent: str) -> str:
     if isinstance(value, Argument):
-        return value if (value in _YAML_1_1_BOOLS or _BASE_60.fullmatch(value)) else _format_string(str(value), indent)
+        return (
+            value if (value in YAML_1_1_BOOLEANS or _BASE_60.fullmatch(value)) else _format_string(str(value), indent)
+        )
     if len(value) <= _MAX_CACHED_LENGTH and "\n" not in value:
         return _format_short_string(value)
     return value if _SAFE_PLAIN.fullmatch(value) else _quote_as_needed(value, indent)

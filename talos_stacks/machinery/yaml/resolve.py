@@ -11,6 +11,7 @@ from yaml.nodes import Node, ScalarNode, SequenceNode
 
 from talos_stacks.core.limits import DEPTH, YAML_ENTRIES
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem
+from talos_stacks.machinery.yaml.booleans import BOOLEANS
 from talos_stacks.machinery.yaml.emit import Verbatim, normalize_timestamp
 
 MAX_DEPTH = DEPTH
@@ -24,8 +25,7 @@ _STANDARD = "tag:yaml.org,2002:"
 _NULL = frozenset(("", "~", "null", "Null", "NULL"))
 _KEYWORDS: dict[str, tuple[str, Any]] = {
     **dict.fromkeys(_NULL, ("null", None)),
-    **dict.fromkeys(("true", "True", "TRUE"), ("bool", True)),
-    **dict.fromkeys(("false", "False", "FALSE"), ("bool", False)),
+    **{word: ("bool", value) for word, value in BOOLEANS.items()},
     **dict.fromkeys((".nan", ".NaN", ".NAN"), ("float", float("nan"))),
     **{sign + word: ("float", float(sign + "inf")) for sign in ("", "+", "-") for word in (".inf", ".Inf", ".INF")},
     **dict.fromkeys(("-0", "-0.0"), ("float", -0.0)),

@@ -12,14 +12,10 @@ from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.releases.versions import Version, parse_tag
 from talos_stacks.machinery.values import get
+from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode, compose, value_of
 from talos_stacks.migration.shapes import Required, Shape, list_of, record, shape_errors
 
-_BOOLEANS = {
-    **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "on", "On", "ON"), "true"),
-    **dict.fromkeys(("n", "N", "no", "No", "NO", "off", "Off", "OFF"), "false"),
-}
-"""The booleans of YAML 1.1, which Kubernetes reads."""
 _IPV4 = re.compile(r"\d+(\.\d+){3}")
 COREFILE = "Corefile"
 CERTIFICATE = "PEM certificate"
@@ -108,7 +104,8 @@ def normalize_subnet(text: str) -> str:
 def _normalize_booleans(node: Node) -> None:
     """Rewrite unquoted values such as ``yes`` and ``off`` in a YAML document to true and false."""
     if isinstance(node, ScalarNode) and node.tag == PLAIN:
-        node.value = _BOOLEANS.get(node.value, node.value)
+        if (value := parse_boolean(node.value)) is not None:
+            node.value = str(value).lower()
     elif isinstance(node, SequenceNode | MappingNode):
         for item in node.value:
             _normalize_booleans(item[1] if isinstance(node, MappingNode) else item)
