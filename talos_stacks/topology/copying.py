@@ -23,6 +23,8 @@ _UNIQUE_DEVICE = re.compile(r"/dev/disk/by-(id|uuid)/")
 def independent_copy(cluster: Mapping[str, Any], original: Topology, name: str) -> dict[str, Any]:
     """Return a cluster with another name, and without the secrets and the history of the original."""
     kept = {key: value for key, value in without_retiring_nodes(cluster).items() if key not in _HISTORY}
+    if original.backup is False:  # Turning off the snapshots is a decision about one cluster's data.
+        del kept["backup"]
     result = copy.deepcopy({**kept, "name": name})
     for path, value in reversed(list(values_in(result))):  # so that list indexes stay valid
         is_history = path[0] == "nodes" and path[-1] in _NODE_HISTORY and "data" not in path
@@ -43,9 +45,9 @@ def without_retiring_nodes(cluster: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def copied_node_name(node: str, original: Topology, cluster: str) -> str:
-    """Return a node's name in the copy. In a cloud, it must differ even if it lacks the name of its cluster."""
+    """Return a node's name in the copy. It always differs, because patches/node/ is shared by all stacks."""
     renamed = re.sub(rf"(?<![^-]){re.escape(original.name)}(?![^-])", cluster, node, count=1)
-    return f"{cluster}-{node}" if renamed == node and original.platform.server_scope else renamed
+    return f"{cluster}-{node}" if renamed == node else renamed
 
 
 def keys_to_change(cluster: Mapping[str, Any], original: Topology, stack: str) -> dict[Path, str]:

@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from talos_stacks.engine.project_update.release_files import write_project
+from talos_stacks.engine.workspace.checks import valid_topologies
 from tests.checkout import ROOT
 from tests.cli.new_answers import PLATFORMS, arguments
 from tests.projects import read_files, share_settings, write_files
@@ -79,7 +80,7 @@ def test_copy_keeps_comments_and_order_and_has_no_secret(project, run):
     assert text.startswith("# yaml-language-server") and "# ours\n    name: staging\n" in text and "# the rack" in text
     assert (
         "{ name: staging-1, role: controlplane," in text
-        and "{ name: w, role: worker, count: 2," in text
+        and "{ name: staging-w, role: worker, count: 2," in text
         and "other:region" in text
     )
     assert not re.search("SECRET|secrets|hold|retire|prod", text)
@@ -187,3 +188,27 @@ def test_bad_input_writes_nothing(words, error, project, run):
     before = read_files(write_files(project, {"Pulumi.prod.yaml": PROD.encode()}))
     code, _, err = run("new", *words)
     assert code == 1 and error in " ".join(err.split()) and read_files(project) == before
+
+
+@pytest.mark.parametrize(("answers", "node"), [({}, "staging-w-01"), ({"nodes[1].name": "agent"}, "agent-01")])
+def test_copy_gets_its_own_copy_of_the_patches_of_each_node(answers, node, project, run):
+    write_files(project, {"Pulumi.prod.yaml": PROD.encode(), "patches/node/w-01/.gitkeep": b""})
+    code, _, err = run("new", "staging", "--from", "prod", *options(ANSWERS | answers))
+    assert code == 0 and f"copied patches/node/w-01/ to patches/node/{node}/" in err
+    assert {path.name for path in (project / "patches/node").iterdir()} == {"w-01", node}
+
+
+def test_copy_cannot_keep_the_name_of_a_node(project, run):
+    write_files(project, {"Pulumi.prod.yaml": PROD.encode()})
+    code, _, err = run("new", "staging", "--from", "prod", *options(ANSWERS), "--set=nodes[1].name=w")
+    assert code == 1 and "is also a node of prod" in " ".join(err.split())
+    assert not (project / "Pulumi.staging.yaml").exists()
+
+
+@pytest.mark.parametrize("line", ["backup: false", "extends: [shared/backup.yaml]"])
+def test_copy_takes_snapshots_although_the_original_takes_none(line, project, run):
+    text = PROD.replace("    name: prod\n", f"    name: prod\n    {line}\n")
+    write_files(project, {"Pulumi.prod.yaml": text.encode(), "shared/backup.yaml": b"backup: false\n"})
+    code, _, err = run("new", "staging", "--from", "prod", *options(ANSWERS))
+    assert code == 0 and "`backup: false`" in " ".join(err.split())
+    assert {name: own.backup for name, own in valid_topologies(project).items()} == {"prod": False, "staging": None}

@@ -48,7 +48,7 @@ def copy_stack(folder: Path, source: str, given: Mapping[str, str]) -> Plan:
     config = mapping(StackDocument.parse(path.name, content).values.get("config"))
     if not any(short_key(key) == "cluster" for key in config):
         raise CliError(f"{path.name} has no cluster; --from copies only a cluster, so copy a foundation by hand")
-    content, secrets = without_secrets(path.name, content)
+    content, omitted = without_secrets(path.name, content)
     read_shared = partial(read_shared_file, folder)
     document = StackDocument.parse(path.name, content).merged(read_shared)
     cluster = document.values["config"][document.cluster_path[1]]
@@ -58,10 +58,10 @@ def copy_stack(folder: Path, source: str, given: Mapping[str, str]) -> Plan:
     form = _Form(base, copying.keys_to_change(base, original, name or "second"), given)
     if not sys.stdin.isatty() and (missing := list(form.missing(has_name=bool(name)))):
         raise CliError("\n".join([f"these values must differ from those of {source}; nothing was written:", *missing]))
-    patches = _patches_to_copy(folder, original, name)
     form.ask([key for key in form.keys if key not in form.answers])
     while True:
         changed = form.cluster()
+        patches = _patches_to_copy(folder, original, name, form.node_names)
         plan, errors = _validate(changed, folder, name, patches)
         if plan and not errors:
             break
@@ -78,16 +78,23 @@ def copy_stack(folder: Path, source: str, given: Mapping[str, str]) -> Plan:
     for old, new in patches.items():
         print_progress(f"copied patches/{old}/ to patches/{new}/; change any value there that belongs to {source}")
     write_all({f"Pulumi.{name}.yaml": text}, folder, force=False)
-    if secrets:
-        print_progress(f"not copied from {source}: {', '.join(secrets)}")
+    if original.backup is False and "backup" not in changed:
+        omitted.append("`backup: false`")
+    if omitted:
+        print_progress(f"not copied from {source}: {', '.join(omitted)}")
     return plan
 
 
-def _patches_to_copy(folder: Path, original: Topology, name: str) -> dict[str, str]:
-    """Return the directories below patches/ that apply only to the original, each with the name of its copy."""
+def _patches_to_copy(folder: Path, original: Topology, name: str, entries: Mapping[str, str]) -> dict[str, str]:
+    """Return the directories below patches/ that apply only to the original, each with the name of its copy.
+
+    ``entries`` has the chosen name of each entry of ``nodes``, by its default name. An entry can be a range of nodes.
+    """
     directories = {f"stack/{original.stack}": f"stack/{name}"}
     for node in original.nodes:
-        directories[f"node/{node.name}"] = f"node/{copying.copied_node_name(node.name, original, name)}"
+        default = copying.copied_node_name(node.name, original, name)
+        entry = max((entry for entry in entries if re.fullmatch(rf"{re.escape(entry)}(-\d+)?", default)), default="")
+        directories[f"node/{node.name}"] = f"node/{default.replace(entry, entries.get(entry, ''), 1)}"
     root = folder / "patches"
     return {old: new for old, new in directories.items() if (root / old).is_dir() and not os.path.lexists(root / new)}
 
@@ -129,6 +136,12 @@ class _Form:
                 raise CliError(
                     f"--set {format_path(path)}: name one key of a node; add or remove nodes in the new file"
                 )
+
+    @property
+    def node_names(self) -> dict[str, str]:
+        """The name of each entry of `nodes` in the copy, by its default name."""
+        defaults = (node["name"] for node in self._base["nodes"])
+        return {name: self.answers.get(("nodes", index, "name"), name) for index, name in enumerate(defaults)}
 
     def _is_derived(self, key: KeyPath, keys: Mapping[KeyPath, str]) -> bool:
         """Return whether a value follows an address that is asked for."""
@@ -228,8 +241,18 @@ def _validate(
             plan = make_plan(cluster, patches=root, stack=name)
         except PlanError as error:
             return None, error.findings
-    shared = [item for other in valid_topologies(folder).values() for item in duplicate_claims(plan.topology, other)]
+    others = valid_topologies(folder).values()
+    shared = [item for other in others for item in duplicate_claims(plan.topology, other)]
     errors = [finding for finding in shared if finding.check == SHARED_WITH_STACK]
+    errors += (finding for other in others for finding in _shared_node_names(plan.topology, other))
     for finding in () if errors else shared:
         warn(str(finding))
     return plan, errors
+
+
+def _shared_node_names(topology: Topology, other: Topology) -> Iterator[Finding]:
+    taken = {node.name for node in other.nodes}
+    for node in topology.nodes:
+        if node.name in taken:
+            message = f"is also a node of {other.stack}, so both would get the patches in patches/node/{node.name}/"
+            yield Finding.at((*topology.place_of(node), "name"), node.name, message, "choose another name")
