@@ -99,8 +99,14 @@ def network_of(
 
 
 def _node_subnets(machines: Sequence[Machine], reserved: Sequence[IPv4Network | IPv6Network]) -> list[IPv4Network]:
-    """Return subnets that do not overlap. One that is only assumed gives way to one that is known."""
-    known = {subnet for machine in machines if (subnet := machine.known_subnet)}
+    """Return subnets that do not overlap. One that is only assumed gives way to one that is known.
+
+    The firewall trusts these subnets, and the neighbors of a public address are usually other customers. So a public
+    subnet counts only for an adopted VM, whose platform is configured with it.
+    """
+    known = {
+        subnet for machine in machines if (subnet := machine.known_subnet) and (machine.virtual or not subnet.is_global)
+    }
     assumed = {
         _assume_subnet(machine, reserved)
         for machine in machines
@@ -111,13 +117,13 @@ def _node_subnets(machines: Sequence[Machine], reserved: Sequence[IPv4Network | 
 
 
 def _assume_subnet(machine: Machine, reserved: Sequence[IPv4Network | IPv6Network]) -> IPv4Network:
-    """Return the subnet of a node that uses DHCP: the kubelet's if that is plausible, or else a /24 with its VIP."""
+    """Return the kubelet's subnet if that is plausible, or else a /24 with the VIP. A public address stays a /32."""
     address = int(machine.address or 0)
     prefixes = (_subnet_around([machine], margin=1).prefixlen, *range(_ASSUMED_PREFIX, 33))
     around = [IPv4Network((address, prefix), strict=False) for prefix in prefixes]
     candidates = [machine.network, *around] if machine.network and machine.network.num_addresses > 2 else around
     usable = (one for one in candidates if not unroutable_range(one) and not any(overlap(one, x) for x in reserved))
-    return next(usable, around[0])
+    return next((one for one in usable if not one.is_global), around[-1] if around[-1].is_global else around[0])
 
 
 def _subnet_around(machines: Sequence[Machine], margin: int) -> IPv4Network:
@@ -128,10 +134,11 @@ def _subnet_around(machines: Sequence[Machine], margin: int) -> IPv4Network:
 
 
 def _subnet_blank(machines: Sequence[Machine]) -> Blank | None:
-    """Return a blank for the one subnet of a cloud's VMs, if their addresses show that it is not a /24."""
+    """Return a blank for the one subnet of a cloud's VMs, unless their addresses fit a private /24."""
     around = _subnet_around(machines, margin=_RESERVED_BY_CLOUD)
-    is_stated = any(one.known_subnet or (one.network and around.subnet_of(one.network)) for one in machines)
-    if is_stated or around.prefixlen == _ASSUMED_PREFIX:
+    private = [one.network for one in machines if one.network and not one.network.is_global]
+    is_stated = any(one.known_subnet for one in machines) or any(map(around.subnet_of, private))
+    if is_stated or (around.prefixlen == _ASSUMED_PREFIX and not around.is_global):
         return None
     blank = machines[0].virtual.subnet if machines[0].virtual else None
     return replace(blank, placeholder=[str(around)]) if isinstance(blank, Blank) else None

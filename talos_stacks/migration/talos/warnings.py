@@ -18,6 +18,7 @@ from talos_stacks.machinery.releases.versions import Contract, ImageRef, parse_t
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.topology import Topology
 from talos_stacks.topology.images import OFFICIAL_INSTALLER
 
 _UNWAIVABLE = frozenset(
@@ -79,6 +80,7 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
     """Yield the warnings of `check`, and those that need the imported machines."""
     topology = plan.topology
     yield from (*topology.warnings, *plan.warned)
+    yield from _public_networks(topology)
     yield from _vm_settings(machines)
     yield from _other_gateways(machines, topology.network.gateway)
     yield from _omni_dependencies(machines, topology.endpoint.host)
@@ -108,6 +110,18 @@ def import_warnings(plan: Plan, machines: Sequence[Machine]) -> Iterator[Finding
         message = f"describes what runs on {join_names(nodes)}, which is not the installer in the config"
         hint = "verify secureBoot with `talosctl get securitystate` before you upgrade"
         yield Finding.at(("images", name), NOTHING, message, hint)
+
+
+def _public_networks(topology: Topology) -> Iterator[Finding]:
+    public = [network for network in topology.network.nodes if network.is_global]
+    if any(network.num_addresses == 1 for network in public):
+        message = "lists the public addresses one by one, because `firewall` trusts every address in it"
+        hint = "add the address of each new node, or list a subnet if all of it is yours"
+        yield Finding.at(("network", "nodes"), NOTHING, message, hint)
+    for subnet in (network for network in public if network.num_addresses > 1):
+        message = "is the public subnet of the adopted VMs, and `firewall` trusts every address in it"
+        hint = "if others use this subnet too, restrict access with the platform's firewall"
+        yield Finding.at(("network", "nodes"), str(subnet), message, hint)
 
 
 def _omni_dependencies(machines: Sequence[Machine], endpoint: str) -> Iterator[Finding]:
