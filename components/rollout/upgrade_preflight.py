@@ -1,11 +1,9 @@
-"""Prepare a Talos upgrade: pull the images, check quorum and disruption budgets, and take an etcd snapshot."""
+"""Prepare a Talos upgrade: pull the images, check quorum, and take an etcd snapshot."""
 
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
-
-import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
@@ -16,10 +14,8 @@ from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, report_heartbeats
 from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
 from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
-from talos_stacks.lifecycle.workload.spec import is_skipped
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.topology import Node, Topology
@@ -96,9 +92,6 @@ class UpgradePreflight(RolloutPart):
         control_planes = [node for node in outdated if node.is_controlplane]
         if control_planes:
             await self._wait_until_one_can_reboot(control_planes, credentials)
-        if not (await self._records()).records:  # Earlier damage may have used up the budgets. Each drain checks them.
-            await self._wait_for_disruption_budgets([NodeRef.of(node) for node in outdated], credentials)
-        if control_planes:
             await back_up_etcd(topology, topology.controlplanes, credentials, self._wait_options, before="upgrade")
         return await self.interrupted()
 
@@ -133,19 +126,3 @@ class UpgradePreflight(RolloutPart):
                 task.cancel()
             await asyncio.gather(*checks, return_exceptions=True)
         raise errors[0]
-
-    async def _wait_for_disruption_budgets(self, nodes: list[NodeRef], credentials: Credentials) -> None:
-        drain = self._topology.rollout.drain
-        if not drain.timeout or is_skipped():
-            return
-        # not needed in a preview
-        from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
-
-        control_planes = [NodeRef.of(node) for node in self._topology.controlplanes]
-        wait_options = WaitOptions(timeout=drain.timeout, report=self._wait_options.report)
-        try:
-            await wait_for_disruption_budgets(nodes, control_planes, credentials, wait_options)
-        except NotReady as error:
-            if drain.on_timeout == "stop":
-                raise
-            pulumi.log.warn(f"{error}; continuing, because rollout.drain.onTimeout is continue")

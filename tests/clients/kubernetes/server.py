@@ -40,8 +40,6 @@ class Api:
         fails: How many of the next requests fail to connect.
         refusals: The HTTP status for each of the next evictions.
         arrivals: The pod that is scheduled to the Node when the pod of this name is evicted.
-        budgets: The PodDisruptionBudgets to list.
-        selectors: The label selectors of all pod queries so far.
         others: Further objects, by resource.
     """
 
@@ -52,8 +50,6 @@ class Api:
     refusals: list[int] = field(default_factory=list)
     arrivals: dict[str, Json] = field(default_factory=dict)
     evicted: list[str] = field(default_factory=list)
-    budgets: list[Json] = field(default_factory=list)
-    selectors: list[str] = field(default_factory=list)
     others: dict[str, list[Json]] = field(default_factory=dict)
 
     def client(self) -> Client:
@@ -80,12 +76,9 @@ class Api:
             case "GET", ["api", "v1", "pods"]:
                 node_name = request.url.params["fieldSelector"].removeprefix("spec.nodeName=")
                 return httpx.Response(200, json={"items": [p for p in self.pods if p["spec"]["nodeName"] == node_name]})
-            case "GET", ["apis", "policy", "v1", "poddisruptionbudgets"]:
-                return httpx.Response(200, json={"items": self.budgets})
             case "GET", ["apis", _, _, plural] | ["api", "v1", plural] if plural in self.others:
                 return httpx.Response(200, json={"items": self.others[plural]})
             case "GET", ["api", "v1", "namespaces", _, "pods"]:
-                self.selectors.append(request.url.params["labelSelector"])
                 return httpx.Response(200, json={"items": self.pods})
             case "GET", ["api", "v1", "namespaces", _, "pods", name] if target := self._pod(name):
                 return httpx.Response(200, json=target)

@@ -3,6 +3,7 @@
 import pytest
 
 from talos_stacks.clients.kubernetes import Node
+from talos_stacks.clients.kubernetes.controllers import format_selector
 from talos_stacks.clients.kubernetes.pods import is_meant_for, is_pinned
 
 
@@ -65,3 +66,13 @@ def test_pod_is_pinned_if_it_names_one_node():
     assert not is_pinned(affinity([(hostname, "In", "w1", "w2")]))
     assert not is_pinned(affinity([(hostname, "In", "w1")], [("pool", "Exists")]))
     assert not is_pinned({"nodeSelector": {"pool": "web"}})
+
+
+def test_label_selector_becomes_a_query():
+    expressions = [
+        {"key": "tier", "operator": "In", "values": ["a", "b"]},
+        {"key": "old", "operator": "DoesNotExist"},
+        {"key": "new", "operator": "Exists"},
+    ]
+    selector = {"matchLabels": {"app": "web"}, "matchExpressions": expressions}
+    assert format_selector(selector) == "app=web,tier in (a,b),!old,new"

@@ -17,7 +17,6 @@ from talos_stacks.lifecycle.health.quorum import Decision
 from talos_stacks.lifecycle.node import open_records
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
-from talos_stacks.lifecycle.talos_upgrade import disruption_budgets
 from talos_stacks.state.report import OpenRecord
 from tests.components.rollout.support import CONTROL_PLANES, CREDENTIALS, lab_topology
 
@@ -51,8 +50,8 @@ class FakeCluster:
         self.snapshots.append(before)
 
 
-async def run_preflight(drain_timeout: int = 0) -> list[str]:
-    topology = lab_topology(rollout={"drain": {"timeout": drain_timeout}})
+async def run_preflight() -> list[str]:
+    topology = lab_topology()
     context = RolloutContext(topology, topology.controlplanes, AsyncMock(return_value=CREDENTIALS), WaitOptions())
     probe = HealthProbe(topology, (), context.credentials, context.wait_options)
     return await UpgradePreflight(context, probe).run()
@@ -83,11 +82,7 @@ async def test_failed_pull_or_snapshot_lets_no_node_upgrade(probe, monkeypatch, 
             await gate(SimpleNamespace(name=node.name))
 
 
-async def test_budget_used_up_by_an_interrupted_upgrade_does_not_block(monkeypatch):
+async def test_preflight_names_the_nodes_of_an_interrupted_upgrade(monkeypatch):
     cluster = FakeCluster(monkeypatch, *CONTROL_PLANES)
-    used_up = NotReady("node", "budgets", "default/db", "add replicas")
-    monkeypatch.setattr(disruption_budgets, "wait_for_disruption_budgets", AsyncMock(side_effect=used_up))
-    with pytest.raises(NotReady, match="default/db"):
-        await run_preflight(drain_timeout=5)
     cluster.interrupted_addresses.add("127.0.10.22")
-    assert await run_preflight(drain_timeout=5) == ["lab-worker-02"]
+    assert await run_preflight() == ["lab-worker-02"]

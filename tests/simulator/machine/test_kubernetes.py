@@ -24,9 +24,7 @@ from talos_stacks.clients.kubernetes.objects import Objects, Reference
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.cluster.kubeadm_cleanup import NAMESPACE, recorded_fingerprint, rewrite_secrets
-from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.manifests.apply import Applier, Outcome
-from talos_stacks.lifecycle.talos_upgrade.disruption_budgets import wait_for_disruption_budgets
 from talos_stacks.lifecycle.workload.baseline import RollingUpdate, read_update
 from talos_stacks.lifecycle.workload.presets import PRESETS, find_checks
 from talos_stacks.lifecycle.workload.probe import WorkloadProbe
@@ -249,9 +247,7 @@ async def test_drain_waits_for_disruption_budget_then_moves_pods(client: Client)
 
 
 async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab, client: Client) -> None:
-    """The budget's pod is healthy, so the preflight only warns, and the drain decides."""
     upgrade = TalosUpgrade(cluster, "w2", "cp1", drain_timeout=6.0)
-    machine, planes, credentials = upgrade.release.machine, upgrade.release.control_planes, upgrade.lab.credentials()
     cluster.faults.set("w2", "budget-at-zero")
 
     async def budget_counts_pod() -> bool:
@@ -260,8 +256,6 @@ async def test_blocking_budget_stops_upgrade_until_fault_is_cleared(cluster: Lab
         return False
 
     await until(budget_counts_pod, "the budget to count its pod")
-    await wait_for_disruption_budgets([machine], planes, credentials, WaitOptions(report=upgrade.messages.append))
-    assert "although their pods are healthy: default/held-w2" in upgrade.messages[-1]
     with pytest.raises(
         OperationError, match=r"w2: drain timed out after .*held-w2-0: Cannot evict .*relax the PodDisruptionBudget"
     ):

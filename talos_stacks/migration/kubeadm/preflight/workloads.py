@@ -5,7 +5,6 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from talos_stacks.clients.kubernetes.drain import has_unhealthy_pods
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
 from talos_stacks.clients.kubernetes.volumes import is_below, is_stored_on
 from talos_stacks.core.ports import KUBERNETES_API_PORT
@@ -106,7 +105,7 @@ def check_budgets(cluster: PreflightCluster) -> Iterator[Finding]:
             continue
         problem, hint = blocker, "allow one disruption, or add a replica"
         status = budget.value.get("status") or {}
-        if "expectedPods" in status and not has_unhealthy_pods(status):
+        if "expectedPods" in status and status.get("currentHealthy", 0) >= status["expectedPods"]:
             problem, hint = warning, f"unless its operator relaxes it after a cordon, {hint}"
         elif _allows_eviction_when_healthy(budget):
             hint = "wait until all its pods are healthy, or fix those that are not"
