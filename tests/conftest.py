@@ -14,7 +14,7 @@ from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
-from talos_stacks.core.environment import is_pipeline
+from talos_stacks.core.environment import JOB_VARIABLES
 from talos_stacks.core.secrets import masking
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
@@ -133,21 +133,27 @@ def no_violation(cluster: "Lab") -> Iterator[None]:
 
 
 @pytest.fixture(scope="session", autouse=True)
+def workstation() -> Iterator[None]:
+    """Hide a CI job or a pod from the tests and their child processes. A test of that behavior sets the variable."""
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("CI", *JOB_VARIABLES):
+            patch.delenv(name, raising=False)
+        yield
+
+
+@pytest.fixture(scope="session", autouse=True)
 def snapshots_outside_the_checkout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """Keep the automatic snapshots of this process out of the checkout, as a lab does, and let them work in CI."""
+    """Keep the automatic snapshots of this process out of the checkout, as a lab does."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("talos_stacks.lifecycle.snapshots.settings.DEFAULT_FOLDER", tmp_path_factory.mktemp("backups"))
-        patch.setattr("talos_stacks.lifecycle.snapshots.storage.is_pipeline", lambda: False)
         patch.setattr("talos_stacks.lifecycle.snapshots.precaution.RETRY_DELAYS", (0, 0, 0))
         yield
 
 
 @pytest.fixture
 def default_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Undo ``snapshots_outside_the_checkout``, on a workstation. A test may set the variable CI."""
+    """Undo ``snapshots_outside_the_checkout``."""
     monkeypatch.setattr("talos_stacks.lifecycle.snapshots.settings.DEFAULT_FOLDER", "backups")
-    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.storage.is_pipeline", is_pipeline)
-    monkeypatch.delenv("CI", raising=False)
 
 
 @pytest.fixture(autouse=True)

@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.ci import IS_CI
+
 _ROOT = Path(__file__).resolve().parents[2] / "shared"
 
 
@@ -16,7 +18,7 @@ def shared(path: str) -> Path:
     file = _ROOT / path
     if not file.exists():
         message = f"../shared/{path} is missing beside the checkout"
-        if os.environ.get("CI") and not os.environ.get("WITHOUT_SHARED"):
+        if IS_CI and not os.environ.get("WITHOUT_SHARED"):
             pytest.fail(message)
         pytest.skip(message)
     return file

@@ -38,6 +38,34 @@ def is_pipeline() -> bool:
     return os.environ.get("CI", "").lower() not in ("", "0", "false")
 
 
+JOB_VARIABLES = (
+    "KUBERNETES_SERVICE_HOST",  # any pod, as with Tekton, Argo Workflows, a CronJob or the Pulumi Kubernetes Operator
+    "GITHUB_ACTIONS",
+    "GITLAB_CI",
+    "TF_BUILD",  # Azure Pipelines
+    "JENKINS_URL",
+    "TEAMCITY_VERSION",
+    "CODEBUILD_BUILD_ARN",  # AWS CodeBuild
+    "BUILDER_OUTPUT",  # Google Cloud Build
+    "BUILDKITE",
+    "CIRCLECI",
+    "BITBUCKET_COMMIT",
+    "CF_BUILD_URL",  # Codefresh
+    "GO_PIPELINE_LABEL",  # GoCD
+    "bamboo_planKey",
+    "TF_VAR_spacelift_run_trigger",
+    "PULUMI_CI_SYSTEM",  # Users set it for a system that Pulumi does not detect.
+)
+"""The variables that reveal a job, even if ``CI`` is not set. Pulumi uses most of them too (ciutil/detect.go)."""
+
+
+def job_variable() -> str:
+    """Return the variable which shows that this process runs in a CI job or a pod, or "" if it does not."""
+    if is_pipeline():
+        return "CI"
+    return next((name for name in JOB_VARIABLES if os.environ.get(name)), "")
+
+
 _QUALIFIED_NAME = re.compile(r"(?P<organization>\w[\w-]*)/(?:(?P<project>\w[\w.-]*)/)?(?P<stack>\w[\w.-]*)")
 _SUGGESTED_STACK = re.compile(r"(--stack |pulumi stack (?:init|rm) )(?!NAME\b)(?=\w[\w.-]*(?![\w./-]))")
 _SUGGESTED_COMMAND = re.compile(r"talos-stacks [^`\n]*")

@@ -20,6 +20,7 @@ from talos_stacks.engine.tools.build import BuildPlan, build_program
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.releases.compatibility import LIBRARIES
 from talos_stacks.machinery.releases.talos_features import uses_json_v2
+from tests.ci import IS_CI
 from tests.refused_modules import REASON, is_refused
 
 FOLDER = Path(__file__).parent
@@ -62,7 +63,7 @@ def skip_reason(release: str) -> str:
     except ToolError as error:
         if is_refused(error):
             return f"Talos's library: {REASON}"
-        if os.environ.get("CI"):
+        if IS_CI:
             raise
         return f"Talos's library is not available: {error}"
     return ""

@@ -1,7 +1,6 @@
 """Tools from the npm registry, installed once into the user's cache folder."""
 
 import hashlib
-import os
 import shutil
 import subprocess
 from collections.abc import Callable
@@ -11,6 +10,7 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from talos_stacks.engine.tools import ToolError, cache_folder
+from tests.ci import IS_CI
 
 _HERE = Path(__file__).parent
 
@@ -32,7 +32,7 @@ def or_skip(get: Callable[[], Path]) -> Path:
     try:
         return get()
     except ToolError as error:
-        if os.environ.get("CI"):
+        if IS_CI:
             raise
         pytest.skip(str(error))
 

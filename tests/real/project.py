@@ -15,6 +15,7 @@ from typing import Any
 
 import yaml
 
+from talos_stacks.core.environment import JOB_VARIABLES
 from talos_stacks.engine.tools import PULUMI, ensure_tool, plugins
 from talos_stacks.engine.tools.shims import write_language_host, write_script
 from talos_stacks.project import PROJECT
@@ -229,7 +230,9 @@ class Project:
             "PULUMI_CONFIG_PASSPHRASE_FILE": str(self.folder / "passphrase"),
             "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
             "TALOS_STACKS_DOWNLOADS": "off",  # the plugins that it needs are in bin/
-            "CI": "",  # it stands for a workstation, whose folder keeps the snapshots
+            **dict.fromkeys(
+                ("CI", *JOB_VARIABLES), ""
+            ),  # it stands for a workstation, whose folder keeps the snapshots
             "PULUMI_SKIP_UPDATE_CHECK": "true",
             "XDG_STATE_HOME": str(self.folder / "user-state"),
             "NO_COLOR": "1",

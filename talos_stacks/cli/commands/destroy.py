@@ -2,10 +2,11 @@
 
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
+from typing import Any
 
 import click
 
@@ -33,7 +34,7 @@ from talos_stacks.engine.destroy.checks import (
     require_unused_foundation,
 )
 from talos_stacks.engine.destroy.resets import require_resets
-from talos_stacks.engine.destroy.snapshot import DestroySnapshot
+from talos_stacks.engine.destroy.snapshot import DestroySnapshot, is_only_opt_out
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.pending_operations import confirm_recovery, pending_operations
@@ -51,8 +52,8 @@ from talos_stacks.topology import Topology
 _ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
 as VMs, and removes the secrets from the state. It cannot be undone.
 
-First, it saves an etcd snapshot if etcd answers, and the machine secrets, both encrypted, unless the stack file
-has `backup: false`.
+First, it saves an etcd snapshot and the machine secrets, both encrypted. If it cannot, it stops. To destroy a
+cluster without a snapshot, for example because etcd is dead, set `backup: false` in the stack file.
 
 The nodes are reset without a drain and without a check of etcd's quorum. Bare-metal nodes return to maintenance
 mode, or power off if the stack file says so. Unreachable nodes, and machines that are not the nodes in the state,
@@ -113,7 +114,8 @@ def _destroy(stack: StackFile, options: Options, *, may_be_unchecked: bool, verb
     effects += checks.require_own_vms(resources, outage, may_be_unchecked=may_be_unchecked)
     snapshot = DestroySnapshot.of(target, topology, resources, deployed)
     if snapshot:
-        effects.append(f"an etcd snapshot and the machine secrets are saved in {snapshot.target.storage.to} first")
+        _save_cluster(partial(snapshot.check, can_reach_nodes=False))
+        effects.append(snapshot.describe())
     confirm(options, "\n".join(effects), stack.name)
     if tuple(StateIndex(backend.decrypted_resources(stack))) != tuple(resources):
         raise CliError(f"nothing was destroyed, because the state of {stack.name} has changed; run this command again")
@@ -126,7 +128,7 @@ def _destroy(stack: StackFile, options: Options, *, may_be_unchecked: bool, verb
     require_unused_foundation(stack.name, resources)
     if snapshot:
         with reaching_nodes(stack, topology) if topology else nullcontext():
-            run_async(partial(snapshot.take, WaitOptions(report=print_progress)))
+            _save_cluster(partial(snapshot.take, WaitOptions(report=print_progress)))
     revoke_unused_consent(stack, resources)
     give_up(stack, outage)
     resets.record(target, _warn)
@@ -140,10 +142,17 @@ def _destroy(stack: StackFile, options: Options, *, may_be_unchecked: bool, verb
     _run_pulumi(stack, _first_targets(topology, resources), environment, verbose=verbose)
 
 
+def _save_cluster(step: Callable[[], Coroutine[Any, Any, None]]) -> None:
+    try:
+        run_async(step)
+    except CliError as error:
+        raise CliError(f"nothing was destroyed: {error}") from None
+
+
 def _load_topology(stack: StackFile) -> Topology | None:
     """The file may have only a part of a program's topology, and a destroy deletes the stored one after the nodes."""
     try:
-        return load_topology(stack) if stack.has_cluster else None
+        return load_topology(stack) if stack.has_cluster and not is_only_opt_out(stack.cluster) else None
     except CliError:
         if stack.exported is None or StateIndex(stack.exported).recorded(tokens.MEMBERSHIP):
             raise

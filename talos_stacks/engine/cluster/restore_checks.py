@@ -57,6 +57,7 @@ class RestoreBackup:
         for method in self._methods():
             for storage in self._storages:
                 try:
+                    storage.require_lasting()
                     saved = await method(storage, self._recipients, wait_options=self._context.wait_options, name=name)
                 except SnapshotError as error:
                     warn(str(error))

@@ -16,7 +16,7 @@ from talos_stacks.core.errors import OperationError, PulumiError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine.destroy import checks
 from talos_stacks.engine.destroy.resets import require_resets
-from talos_stacks.engine.destroy.snapshot import DestroySnapshot
+from talos_stacks.engine.destroy.snapshot import DestroySnapshot, is_only_opt_out
 from talos_stacks.engine.engine import Engine
 from talos_stacks.engine.invocation import is_enabled, is_partial_update
 from talos_stacks.engine.ports import port_forwards
@@ -33,7 +33,7 @@ from talos_stacks.topology import Topology, load
 
 _WITHOUT_TOPOLOGY = (
     "the stack's config has no talos-stacks:cluster, so no gateway port is opened, and the routes to the nodes and the"
-    " locks of their machines were not checked; an etcd snapshot goes to the default folder, and a CI job takes none"
+    " locks of their machines were not checked; an etcd snapshot goes to the default folder"
 )
 
 
@@ -157,7 +157,7 @@ def _cluster_and_dependents(resources: StateIndex) -> set[str]:
 def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
     stack = engine.stack
     cluster = stored_topology(resources.cluster) or port_forwards.configured_cluster(stack)
-    topology = load(cluster, stack=stack.short_name) if cluster is not None else None
+    topology = load(cluster, stack=stack.short_name) if cluster is not None and not is_only_opt_out(cluster) else None
     warnings = [] if topology else [_WITHOUT_TOPOLOGY]
     checks.reject_migration(topology)
     deployed = checks.require_own_cluster(stack, topology, resources)
@@ -166,13 +166,14 @@ def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
     warnings += _check_machines(stack, topology, resources)
     resets = require_resets(stack, topology, resources, deployed, warnings.append)
     ports = SharedPorts()
-    if topology and (gateway := port_forwards.gateway_type(topology)):
+    gateway = port_forwards.gateway_type(topology) if topology else None
+    if topology and gateway:
         secret = port_forwards.configured_secret(stack, gateway)
         # This may be the preview, so it only tries the credential.
         asyncio.run(port_forwards.open_since(topology, {gateway.secret_name: secret}, resources))
         ports = SharedPorts(partial(PortKeeper.open, engine, cluster, secret, is_update=False))
     if snapshot := DestroySnapshot.of(stack, topology, resources, deployed):
-        asyncio.run(snapshot.check())
+        asyncio.run(snapshot.check(can_reach_nodes=gateway is None))
     resets.record(stack, warnings.append)
     roster = checks.expected_machines(resources, deployed)
     return CheckedDestroy(roster, ports, warnings, resets.answering, resets.environment, snapshot)

@@ -61,23 +61,29 @@ class Precaution:
     needs_etcd: bool = False
     """Whether the step also stops if etcd is down. Any other step may be the repair."""
 
-    async def require_lasting_storage(self, *, if_unreachable: bool = True) -> None:
+    async def require_lasting_storage(self) -> None:
         """Ask for a bucket if the snapshot would be lost with a pipeline's job, unless etcd cannot give one anyway."""
-        if not self.target.storage.is_lost_with_job:
-            return
-        try:
-            if not self.needs_etcd:
-                await self._with_any_credentials(self._require_voter, RETRY_DELAYS[:1])
-        except NoHealthyVoterError as error:
-            if not (if_unreachable and isinstance(error, UnreachableError)):
-                return
-        raise SnapshotError(f"{self._describe_loss()}\n{self._describe_stop()}")
+        if self.target.storage.is_lost_with_job and (self.needs_etcd or await self._may_have_voter()):
+            try:
+                self.target.storage.require_lasting()
+            except SnapshotError as error:
+                raise SnapshotError(f"{error}\n{self._describe_stop()}") from None
 
-    async def take(self, name: str = "") -> bool:
-        """Store the snapshot, and return whether etcd gave one. Without a ``name``, it expires like others."""
-        name = name or self._name(self.target.cluster)
+    async def require_voter(self) -> None:
+        """Raise NoHealthyVoterError unless a member could give a snapshot."""
+        await self._with_any_credentials(self._require_voter, RETRY_DELAYS)
+
+    async def store(self, name: str) -> StoredSnapshot:
+        """Store and report the snapshot. Raises NoHealthyVoterError if no member can give one."""
+        snapshot = await self._with_any_credentials(lambda admin: self._store(admin, name), RETRY_DELAYS)
+        self.wait_options.report(progress.notice("", str(snapshot)))
+        return snapshot
+
+    async def take(self) -> bool:
+        """Store a snapshot that expires like the other automatic ones, and return whether etcd gave one."""
+        name = self._name(self.target.cluster)
         try:
-            snapshot = await self._with_any_credentials(lambda admin: self._store(admin, name), RETRY_DELAYS)
+            await self.store(name)
         except NoHealthyVoterError as error:
             if self.needs_etcd:
                 fix = "restore the connection" if isinstance(error, UnreachableError) else "repair etcd"
@@ -89,8 +95,14 @@ class Precaution:
             return False
         except SnapshotError as error:
             raise SnapshotError(f"{error}\n{self._describe_stop()}") from None
-        self.wait_options.report(progress.notice("", str(snapshot)))
         self._prune(self.target.cluster, name)
+        return True
+
+    async def _may_have_voter(self) -> bool:
+        try:
+            await self._with_any_credentials(self._require_voter, RETRY_DELAYS[:1])
+        except NoHealthyVoterError as error:
+            return isinstance(error, UnreachableError)
         return True
 
     async def _copy_database(self) -> bool:
@@ -121,7 +133,7 @@ class Precaution:
         target = self.target
         if target.storage.is_lost_with_job:
             await self._require_voter(credentials)
-            raise SnapshotError(self._describe_loss())
+        target.storage.require_lasting()
         return await take_snapshot(
             target.cluster,
             self.control_planes,
@@ -145,12 +157,6 @@ class Precaution:
                 except NoHealthyVoterError as error:
                     problem = error
         raise problem
-
-    def _describe_loss(self) -> str:
-        return (
-            f"backup.to: the folder {self.target.storage.to} is lost when this CI job ends; set backup.to to"
-            " s3://BUCKET/PREFIX, or to an absolute path that lasts (docs/how-to/etcd.md#store-snapshots-in-a-bucket)"
-        )
 
     def _describe_stop(self) -> str:
         return f"the {self.step} needs an etcd snapshot first; fix that, or {_OPT_OUT}"

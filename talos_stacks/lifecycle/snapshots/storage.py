@@ -17,7 +17,7 @@ from talos_stacks.clients.object_store import (
     upload_options,
     with_proxy_rules,
 )
-from talos_stacks.core.environment import is_pipeline
+from talos_stacks.core.environment import job_variable
 from talos_stacks.core.files import PRIVATE, ignore_folder, replacing
 from talos_stacks.project.git_ignore import keep_out_of_git
 
@@ -65,6 +65,10 @@ def time_in(name: str, prefix: str, suffix: str) -> datetime | None:
 
 
 S3 = "s3://"
+BUCKET_HINT = (
+    "set backup.to to s3://BUCKET/PREFIX, or to an absolute path that lasts, and merge that change separately from an"
+    " upgrade (docs/how-to/etcd.md#store-snapshots-in-a-bucket)"
+)
 _S3_HINT = "check the connection, backup.endpoint, backup.region, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
 _TRANSFER_HINT = "the transfer broke off repeatedly; check the connection and run the same command again"
 
@@ -84,9 +88,20 @@ class SnapshotStorage:
     """Whether this is the stack's own folder, which only its owner can read, and which Git ignores."""
 
     @property
+    def is_in_checkout(self) -> bool:
+        """Whether this is a folder that belongs to one copy of the project."""
+        return not self.to.startswith(S3) and not Path(self.to).is_absolute()
+
+    @property
     def is_lost_with_job(self) -> bool:
-        """Whether this is a folder in the checkout of a CI job."""
-        return is_pipeline() and not self.to.startswith(S3) and not Path(self.to).is_absolute()
+        """Whether this is a folder in the checkout of a CI job or a pod."""
+        return self.is_in_checkout and bool(job_variable())
+
+    def require_lasting(self) -> None:
+        """Ask for a bucket if the files would be lost with this job."""
+        if self.is_lost_with_job:
+            problem = f"the folder {self.to} is lost when this CI job ends ({job_variable()} is set)"
+            raise SnapshotError(f"backup.to: {problem}; {BUCKET_HINT}")
 
     @contextlib.contextmanager
     def writing(self, name: str) -> Iterator[BinaryIO]:

@@ -16,6 +16,7 @@ from talos_stacks.simulator.journal import Entry
 from talos_stacks.simulator.rehearsal.html_summary import build_lanes
 from talos_stacks.simulator.rehearsal.narrative import Kind, Outcome
 from tests.checkout import ROOT
+from tests.ci import IS_CI
 from tests.simulator.recorded import (
     FAILURE,
     JOURNAL,
@@ -193,7 +194,7 @@ def test_page_escapes_input_and_loads_nothing_external(tmp_path: Path) -> None:
 @pytest.fixture
 def browser() -> str:
     executable = shutil.which("chromium") or shutil.which("google-chrome")
-    if not executable and not os.environ.get("CI"):
+    if not executable and not IS_CI:
         pytest.skip("chromium is not on PATH")
     assert executable, "CI installs chromium"
     return executable

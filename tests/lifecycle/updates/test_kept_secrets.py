@@ -1,7 +1,7 @@
 """The machine secrets of a destroyed cluster, with the real Pulumi CLI."""
 
 from dataclasses import replace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -41,8 +41,9 @@ async def test_destroy_keeps_the_secrets_of_snapshots_from_before_a_rotation_of_
     secrets = replace(DeployedSecrets.of_bundle(bundle), former_etcd_cas=(former,))
     kept, lines = [], []
     monkeypatch.setattr(snapshot, "keep_secrets", lambda _, __, bundle, ___: kept.append(bundle) or f"file{len(kept)}")
-    monkeypatch.setattr(Precaution, "take", AsyncMock(return_value=True))
+    monkeypatch.setattr(Precaution, "store", AsyncMock())
+    stack = Mock(run=Mock(return_value=Mock(returncode=0)))
     target = SnapshotTarget("demo", SnapshotStorage("kept", tmp_path), ())
-    await snapshot.DestroySnapshot(None, target, (), secrets).take(WaitOptions(report=lines.append))
+    await snapshot.DestroySnapshot(stack, target, (), secrets).take(WaitOptions(report=lines.append))
     assert kept == [bundle, replace(bundle, etcd=former)]
     assert "in file1, and for snapshots from before a rotation of the etcd CA in file2" in lines[0]

@@ -1,6 +1,5 @@
 """Run real kubeadm releases, pinned here and in the simulator, to generate a PKI."""
 
-import os
 import re
 import subprocess
 from pathlib import Path
@@ -11,6 +10,7 @@ from talos_stacks.engine.tools import ToolError, cache_folder
 from talos_stacks.engine.tools.build import BuildPlan, build_program
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.simulator.tools import kubernetes
+from tests.ci import IS_CI
 
 _LAB = Path(kubernetes.__file__).parent
 SHARED = _LAB / "v1.34"
@@ -49,7 +49,7 @@ def kubeadm(pins: Path, *arguments: str) -> str:
     try:
         tool = program(pins)
     except ToolError as error:
-        if os.environ.get("CI"):
+        if IS_CI:
             raise
         pytest.skip(f"kubeadm is not available: {error}")
     result = subprocess.run([tool, *arguments], capture_output=True, text=True, timeout=120, check=False)

@@ -29,6 +29,8 @@ The snapshot comes from a healthy voting member, and the leader is tried last. I
 is tried. The snapshot is verified against its SHA-256 hash and encrypted while it streams, so it is never on disk in
 plaintext.
 
+In a CI job or a pod, the command fails unless `backup.to` is a bucket or an absolute path, or you pass --out.
+
 It is named after the cluster and the time, and only appears once it is complete. With `backup.recipients`,
 the Talos role os:etcd:backup is sufficient. A bucket's credentials come from the same
 variables as for `pulumi login s3://...`, such as AWS_ACCESS_KEY_ID, or from the machine's role."""
@@ -65,6 +67,8 @@ def run(options: Options, out: Path | None, force: bool, copy_from: str | None) 
         take = partial(take_snapshot, context.name, members)
 
     async def store() -> StoredSnapshot:
+        if not out:
+            storage.require_lasting()
         try:
             return await take(
                 context.credentials, storage, target.recipients, wait_options=context.wait_options, name=name
