@@ -61,7 +61,7 @@ def removal_suffix(topology: Topology, name: str) -> str:
 
 def replacement_hint(topology: Topology, names: Sequence[str]) -> str:
     """Return the fix for a change that needs new machines. The command works only if ``names`` has all their nodes."""
-    command = f"talos-stacks replace {' '.join(names)} --stack {pulumi.get_stack()}"
+    command = f"talos-stacks replace {' '.join(names)}"
     order = ", which replaces one node at a time" if len(names) > 1 else ""
     obstacles = "".join(removal_suffix(topology, name) for name in names)
     return f"undo that change; to erase {name_list(names)}, run `{command}`{order}{obstacles} ({ERASURE_MANUAL})"

@@ -149,22 +149,23 @@ def revoke_unused_consent(stack: StackFile, state: StateIndex) -> StateIndex:
 
 
 class ReplacementMarker:
-    """Records that a node's replacement has begun, so that repeating the command does not erase the new machine.
+    """Records that replacements have begun, so that repeating the command does not erase a new machine.
 
     The state cannot tell a node that has just rejoined from one that is to be replaced. The start time is therefore
     kept in a stack tag, which another machine, such as the next CI job, can read too.
     """
 
-    def __init__(self, target: PulumiStack, node: str) -> None:
-        self._target, self._node = target, node
-        self._tag = f"talos-stacks:replace:{hashlib.sha256(node.encode()).hexdigest()[:16]}"  # at most 40 characters
-        self.message = f"talos-stacks replace {node}"
+    def __init__(self, target: PulumiStack, nodes: Sequence[str]) -> None:
+        self._target = target
+        digests = {node: hashlib.sha256(node.encode()).hexdigest()[:16] for node in nodes}
+        self._tags = {node: f"talos-stacks:replace:{digest}" for node, digest in digests.items()}  # up to 40 characters
+        self.message = f"talos-stacks replace {' '.join(nodes)}"
         """Identifies the replacement's own updates in the stack's history."""
 
-    def unfinished_since(self) -> datetime | None:
-        """Return when a replacement began that neither this command nor another update has finished."""
+    def unfinished_since(self, node: str) -> datetime | None:
+        """Return when a node's replacement began, if neither this command nor another update has finished it."""
         try:
-            began = datetime.fromisoformat(self._target.run("stack", "tag", "get", self._tag).stdout.strip())
+            began = datetime.fromisoformat(self._target.run("stack", "tag", "get", self._tags[node]).stdout.strip())
         except ValueError:  # there is no such tag
             return None
         history = self._target.run("stack", "history", "--json", "--page-size", str(_RECENT_UPDATES))
@@ -174,19 +175,20 @@ class ReplacementMarker:
                 return None
         return began
 
-    def begin(self, began: datetime | None) -> None:
-        """Set the tag, by default to the current time. A failure must not block the repair of a node."""
-        result = self._target.run("stack", "tag", "set", self._tag, (began or datetime.now(UTC)).isoformat())
-        if result.returncode:
-            warn(
-                f"the stack tag {self._tag} cannot be set ({combined_output(result)}); if this update stops after"
-                f" {self._node} has rejoined, resume it with `talos-stacks up`, which does not erase the node again"
-            )
+    def begin(self, began: Mapping[str, datetime | None]) -> None:
+        """Set each node's tag, by default to the current time. A failure must not block the repair of a node."""
+        for node, tag in self._tags.items():
+            result = self._target.run("stack", "tag", "set", tag, (began[node] or datetime.now(UTC)).isoformat())
+            if result.returncode:
+                warn(
+                    f"the stack tag {tag} cannot be set ({combined_output(result)}); if this update stops after"
+                    f" {node} has rejoined, resume it with `talos-stacks up`, which does not erase the node again"
+                )
 
     def finish(self) -> None:
-        result = self._target.run("stack", "tag", "rm", self._tag)
-        if result.returncode:
-            warn(f"the stack tag {self._tag} cannot be removed, so the next replacement of {self._node} needs --again")
+        for node, tag in self._tags.items():
+            if self._target.run("stack", "tag", "rm", tag).returncode:
+                warn(f"the stack tag {tag} cannot be removed, so the next replacement of {node} needs --again")
 
 
 def urns_to_replace(state: StateIndex, node: str, began: datetime | None) -> list[str]:

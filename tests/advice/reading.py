@@ -3,6 +3,7 @@
 import re
 import shlex
 from collections.abc import Iterable
+from itertools import takewhile
 
 from talos_stacks.state import Resource, StateIndex
 
@@ -23,6 +24,7 @@ def replaced_urns(message: str, state: Iterable[Resource]) -> list[str]:
     """Return the URNs that the `replace` or `up --replace` in a message passes to Pulumi."""
     command, *arguments = arguments_of(message, "(?:replace|up --replace)")
     if command == "replace":
-        return StateIndex(state).replacement_urns()[arguments[0]]
+        urns = StateIndex(state).replacement_urns()
+        return [urn for name in takewhile(lambda word: not word.startswith("-"), arguments) for urn in urns[name]]
     assert set(arguments[::2]) == {"--replace"}, arguments
     return arguments[1::2]

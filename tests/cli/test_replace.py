@@ -38,6 +38,7 @@ class Backend:
 
     updates: Updates
     membership: dict[str, Any] = field(default_factory=MEMBERSHIP.copy)
+    others: list[dict[str, Any]] = field(default_factory=list)
     tags: dict[str, str] = field(default_factory=dict)
     history: list[dict[str, str]] = field(default_factory=list)
 
@@ -56,7 +57,7 @@ class Backend:
             case ("stack", "history", *_):
                 output = json.dumps(self.history)
             case ("stack", "export", *_):
-                output = json.dumps({"deployment": {"resources": [self.membership, BOOTSTRAP]}})
+                output = json.dumps({"deployment": {"resources": [self.membership, *self.others, BOOTSTRAP]}})
             case ("preview", "--json", *_):
                 output = json.dumps({"steps": [{"op": "replace", "urn": URN}] if URN in arguments else []})
         return subprocess.CompletedProcess(arguments, 0, output, "")
@@ -107,6 +108,19 @@ def test_new_machine_is_kept_until_the_replacement_has_finished(interrupted: Bac
 def test_resumed_replacement_names_the_flag_that_erases_the_new_machine(interrupted: Backend, run: Run) -> None:
     interrupted.membership["created"] = soon()
     assert "--again" in run("replace", NODE, "--yes")[1]
+
+
+def test_several_nodes_share_one_update_and_each_is_erased_once(backend: Backend, run: Run) -> None:
+    other = URN.replace(NODE, "lab-worker-02")
+    backend.others.append(MEMBERSHIP | {"urn": other})
+    backend.updates.results.append(UpdateResult(130))
+    assert (
+        f"To resume, run: talos-stacks replace {NODE} lab-worker-02"
+        in run("replace", NODE, "lab-worker-02", "--yes")[1]
+    )
+    backend.membership["created"] = soon()
+    assert run("replace", NODE, "lab-worker-02", "--yes")[0] == 0 and backend.tags == {}
+    assert backend.erasures == [True, False] and all(other in options for options in backend.updates.options)
 
 
 def test_new_machine_is_erased_on_request(interrupted: Backend, run: Run) -> None:

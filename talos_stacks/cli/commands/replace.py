@@ -1,4 +1,6 @@
-"""`talos-stacks replace NODE`: rebuild a node under the same name and address."""
+"""`talos-stacks replace NODE...`: rebuild nodes under the same names and addresses."""
+
+from collections.abc import Sequence
 
 import click
 
@@ -23,7 +25,7 @@ from talos_stacks.state.own_program import lacks_cluster
 
 _ABOUT = """Erase a node's machine, including its local data, and give the node a new one with the same name and
 address. Like `up`, this shows the plan and asks for confirmation. All other pending changes are applied in the same
-update.
+update. Several nodes are replaced one at a time, or as many workers at once as `rollout.workersAtOnce` allows.
 
 The old machine leaves the cluster first: it is drained, leaves etcd if it is a control plane and the
 others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine is removed through
@@ -35,36 +37,40 @@ a `machine`, Pulumi replaces that resource, and the address may change.
 After an interruption, run the same command again to resume. It keeps the new machine."""
 _EPILOG = """examples:
   talos-stacks replace talos-worker-01 --stack homelab
-  talos-stacks replace talos-worker-01 --stack homelab --yes"""
+  talos-stacks replace talos-worker-01 --stack homelab --yes
+  talos-stacks replace talos-worker-01 talos-worker-02 --stack homelab"""
 
 
 @command("replace", help=_ABOUT, epilog=_EPILOG)
-@click.argument("node", help="the node's name in the stack file")
+@click.argument("nodes", nargs=-1, required=True, metavar="NODE...", help="a node's name in the stack file")
 @stack_option(SINGLE_STACK)
 @yes_option
 @click.option("--power-cycle", is_flag=True, help="let the node's BMC cut the power of a server that hangs")
 @click.option("--again", is_flag=True, help="erase the new machine of an unfinished replacement too")
-def run(options: Options, node: str, power_cycle: bool, again: bool) -> int:
-    """Run `pulumi up --replace` on the machine's resources, or on its Membership if it has none."""
-    stack = selected_stack(options)
-    environment = power_cycle_environment(stack, [node] if power_cycle else [])
+def run(options: Options, nodes: Sequence[str], power_cycle: bool, again: bool) -> int:
+    """Run `pulumi up --replace` on each machine's resources, or on its Membership if it has none."""
+    stack, nodes = selected_stack(options), list(dict.fromkeys(nodes))
+    environment = power_cycle_environment(stack, nodes if power_cycle else [])
     state = open_stack(stack, yes=options.yes, may_create=False)
-    marker = ReplacementMarker(backend.pulumi_stack(stack), node)
-    unfinished_since = marker.unfinished_since()
-    if unfinished_since is None:  # Otherwise the replacement may have deleted all that the node had in the state.
-        _require_in_state(stack, state, node)
+    marker = ReplacementMarker(backend.pulumi_stack(stack), nodes)
+    unfinished_since = {node: marker.unfinished_since(node) for node in nodes}
+    for node in nodes:
+        if unfinished_since[node] is None:  # Otherwise the replacement may have deleted all that it had in the state.
+            _require_in_state(stack, state, node)
     deployed = DeployedState.of(state)
     if not deployed.is_bootstrapped:
         environment |= _before_bootstrap(stack, deployed)
 
-    began = None if again else unfinished_since
-    urns = urns_to_replace(state, node, began)
-    if urns:
+    began = {node: None if again else since for node, since in unfinished_since.items()}
+    urns = {node: urns_to_replace(state, node, began[node]) for node in nodes}
+    if any(urns.values()):
         updates.migrate_state(stack)
-    elif node in state.replacement_urns():
-        print_result(f"==> resuming the replacement of {node}; its new machine is kept, unless you add --again")
-    flags = ["--message", marker.message, *(word for urn in urns for word in ("--replace", urn))]
-    command = resume_command(stack, options.project, ["replace", node])
+    flags = ["--message", marker.message]
+    for node in nodes:
+        flags += (word for urn in urns[node] for word in ("--replace", urn))
+        if not urns[node] and node in state.replacement_urns():
+            print_result(f"==> resuming the replacement of {node}; its new machine is kept, unless you add --again")
+    command = resume_command(stack, options.project, ["replace", *nodes])
     request = UpdateRequest(stack, command, flags, environment, yes=options.yes)
     code = update_stack(request, state, on_confirmed=lambda: marker.begin(began))
     if code == 0:
