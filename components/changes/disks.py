@@ -1,9 +1,12 @@
 """Rules for the disks of running nodes: their encryption, a disk for /var, and user volumes."""
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 
 from talos_stacks.findings import NOTHING, Finding, format_path, join_names, merge_by_node
+from talos_stacks.machineconfig.checks.waivers import BREAKING_CHANGE
 from talos_stacks.machineconfig.disk_settings import (
+    VolumeSettings,
     ephemeral_selector,
     is_selector_repair,
     selected_slot,
@@ -11,13 +14,12 @@ from talos_stacks.machineconfig.disk_settings import (
 )
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.immutable_fields import changed_bootstrap_fields
-from talos_stacks.machineconfig.paths import ConfigPath, values_by_title
-from talos_stacks.machineconfig.pod_impact import ConfigPair, find_lost_storage
+from talos_stacks.machineconfig.paths import values_by_title
 from talos_stacks.machineconfig.restored_values import RestoredValues, find_restored_values
-from talos_stacks.topology import Node, Topology
+from talos_stacks.topology import Node
 from talos_stacks.topology.disks import SlottedDisk
 
-from ..runtime.messages import removal_suffix
+from ..runtime.messages import ERASURE_MANUAL, removal_suffix
 from .change import StackChange
 
 _MANUAL = "docs/how-to/secrets.md#encrypt-disks"
@@ -112,28 +114,38 @@ def _restored_finding(final: FinalConfig, values: RestoredValues) -> Finding:
 
 
 def check_lost_volumes(change: StackChange) -> Iterator[Finding]:
-    """Warn when a running node loses a volume that is still in `platform.volumes`, as after a change of `roles`."""
-    for name in change.topology.platform.common_volume_names():
-        losing = []
-        for old, node in change.existing_nodes:
-            document = left_out_volumes(change.topology, node).get(name)
-            if document is None or not (final := change.render(node)):
-                continue
-            impacts = find_lost_storage(ConfigPair(old.configuration, final.configuration))
-            if any(impact.location == document for impact in impacts):
-                losing.append(node.name)
-        if losing:
-            yield Finding.at(
-                ("platform", "volumes", name),
-                NOTHING,
-                f"is removed from {join_names(losing, limit=3)}; the disk keeps its data, but pods there that use"
-                f" /var/mnt/{name} no longer find it",
-                "to keep the volume, list the node's role in `roles`, and its disk in `disks`",
-            )
+    """Reject unmounting a volume of the stack file that is not retired. `GuardedData` finds a VM's missing entries."""
+    for old, node in change.existing_nodes:
+        final = None if node.hold else change.render(node)
+        if final is None:
+            continue
+        kept = {volume.id for volume in volume_settings(final.configuration)}
+        for volume in volume_settings(old.configuration):
+            is_lost = volume.id.startswith("u-") and volume.id not in kept
+            if is_lost and (finding := _lost_volume_finding(change, node, volume)):
+                yield replace(finding, location=replace(finding.location, nodes=(node.name,)), check=BREAKING_CHANGE)
 
 
-def left_out_volumes(topology: Topology, node: Node) -> dict[str, ConfigPath]:
-    """Return the config document of each volume in `platform.volumes` that a node does not get, by name."""
-    platform = topology.platform
-    names = (name for name in platform.common_volume_names() if name not in platform.volumes_of(node))
-    return {name: ConfigPath(f"UserVolumeConfig/{name}") for name in names}
+def _lost_volume_finding(change: StackChange, node: Node, volume: VolumeSettings) -> Finding | None:
+    platform, name = change.topology.platform, volume.id.removeprefix("u-")
+    entry = platform.declared_volumes(node).get(name)
+    owner = change.topology.place_of(node) if change.platform.creates_machines else ("platform",)
+    consequence = f"so pods on {node.name} would no longer find their data in /var/mnt/{name}"
+    if entry and not entry.retire:
+        hint = (
+            "undo that change; to remove the volume, set `retire: true` in its entry; to keep the entry, waive this"
+            f" for one update ({ERASURE_MANUAL})"
+        )
+        return Finding.at((*owner, "volumes", name), NOTHING, f"would be unmounted, {consequence}", hint)
+    if entry or change.platform.creates_machines or not _fills_data_disk(volume):
+        return None
+    hint = (
+        "restore the entry; to remove the volume, set `retire: true` there; if a patch has declared it, waive this for"
+        f" one update ({ERASURE_MANUAL})"
+    )
+    return Finding.at((*owner, "volumes", name), NOTHING, f"is missing, {consequence}", hint)
+
+
+def _fills_data_disk(volume: VolumeSettings) -> bool:
+    """Return whether a volume is like those of `platform.volumes`. A config does not say where a volume came from."""
+    return volume.is_partition and volume.grows and not volume.size_limit and not volume.is_on_system_disk

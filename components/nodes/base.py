@@ -267,13 +267,8 @@ class PlatformModule(ABC):
         return {}
 
     @staticmethod
-    def nodes_with_data_disks(state: Sequence[Resource]) -> Collection[str]:
-        """Return the names of the nodes whose VMs have a data disk that is no resource of its own."""
-        return ()
-
-    @staticmethod
-    def retired_volumes(node: NodeModel) -> Collection[str]:
-        """Return the names of a node's volumes that have `retire: true`."""
+    def undeclared_disks(node: NodeModel, machine: StateResource) -> Iterable[str]:
+        """Return the name of each data disk that is no resource of its own, and that a node's entry no longer has."""
         return ()
 
     @staticmethod

@@ -1,11 +1,9 @@
 """Reject a stack file that would erase a VM or a volume that the user has not named.
 
-`retire: true` names a node or a volume. `talos-stacks replace`, ``--replace`` and a taint name a node's VM, and so does
-a key in its own entry if it has no data disk. Any other change that costs a disk may be a mistake, such as a line that
-a merge has lost, or a new default for all nodes.
+`retire: true` names a node or a volume. `talos-stacks replace`, ``--replace`` and a taint name a node's VM. Any other
+change that costs a disk may be a mistake, such as a line that a merge has lost, or a new default for all nodes.
 """
 
-import shlex
 from collections.abc import Collection, Iterator, Sequence
 
 from talos_stacks.core import tokens
@@ -16,15 +14,12 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.erasures import has_storage
 from talos_stacks.state.scaleway import current_volumes, is_attached, platform_name
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.introspection import fields_of
 from talos_stacks.topology.platforms import PLATFORMS
 
-from ..runtime.messages import removal_suffix
+from ..runtime.messages import ERASURE_MANUAL, removal_suffix, replacement_hint
 from .base import PlatformModule
 from .disks import outputs_in
 from .guards import requested_replacements
-
-_MANUAL = "docs/reference/changes.md#what-an-update-may-erase"
 
 
 class GuardedData:
@@ -44,7 +39,12 @@ class GuardedData:
         self._known = outputs_in(state)
         retiring = {node.name for node in topology.retiring}
         named = {*retiring, *given_up, *requested_replacements(state, ())}
-        retired = {f"{node.name}-{key}" for node in topology.nodes for key in module.retired_volumes(node)}
+        retired = {
+            f"{node.name}-{key}"
+            for node in topology.nodes
+            for key, volume in topology.platform.declared_volumes(node).items()
+            if volume.retire
+        }
         machines = [vm for name, vm in self._state.machines.items() if name not in named and self._has_run(vm)]
         volumes = [
             volume
@@ -67,6 +67,7 @@ class GuardedData:
         yield from self._check_machines()
         for node in self._topology.nodes:
             yield from self._check_volumes(node)
+            yield from self._check_disks(node)
 
     def _has_run(self, machine: StateResource) -> bool:
         return machine.is_imported or machine.name in self._deployed.configured
@@ -83,34 +84,18 @@ class GuardedData:
 
     def _check_machines(self) -> Iterator[Finding]:
         causes = self._module.replaced_nodes(self._topology, self._entries)
-        guarded = {item.name: item for item in self.resources if item.is_machine}
-        with_data = {item.node_name for item in self.resources if item.is_volume}
-        with_data.update(self._module.nodes_with_data_disks(self._entries))
-        machines = [
-            guarded[name]
-            for name, (key, _) in causes.items()
-            if name in guarded and (name in with_data or self._is_default_for_all(name, key))
-        ]
-        for machine in machines:
-            name = machine.name
+        machines = {name: vm for name, vm in self._state.machines.items() if vm.exists and self._has_run(vm)}
+        # The command must name the other nodes too, or their part of the change would stop it.
+        names = [name for name in causes if name in machines]
+        for name in (name for name in names if machines[name] in self.resources):
             key, value = causes[name]
-            disks = "all its disks" if machine.type == tokens.PROXMOX_VM else "its system disk"
-            command = f"run `talos-stacks replace {name}`"
-            if len(machines) > 1:
-                flag = f"--replace {shlex.quote(machine.urn)}"
-                command = f"change one node at a time and {command}, or give `up` an option like `{flag}` for each"
+            disks = "all its disks" if machines[name].type == tokens.PROXMOX_VM else "its system disk"
             yield Finding.at(
                 (*self._topology.place_of(self._topology.node(name)), key),
                 value,
                 f"{'has changed, which ' if value is NOTHING else ''}would replace the VM of {name}, and erase {disks}",
-                f"undo that change; to erase the node, {command}{removal_suffix(self._topology, name)} ({_MANUAL})",
+                replacement_hint(self._topology, names),
             )
-
-    def _is_default_for_all(self, name: str, key: str) -> bool:
-        """Return whether a node takes a key from ``platform``, or would if that had it."""
-        node = self._topology.node(name)
-        own_keys = {type(node).model_fields[field].alias for field in node.model_fields_set if getattr(node, field)}
-        return key in fields_of(type(self._topology.platform)) and key not in own_keys
 
     def _check_volumes(self, node: Node) -> Iterator[Finding]:
         volumes = [item for item in self.resources if item.is_volume and item.node_name == node.name]
@@ -129,8 +114,18 @@ class GuardedData:
                 self._topology.place_of(node),
                 NOTHING,
                 f"has no entry for the volume {key} of {node.name}, which would be deleted with its data",
-                f"restore the entry under that name; to delete the volume, {removal} ({_MANUAL})",
+                f"restore the entry under that name; to delete the volume, {removal} ({ERASURE_MANUAL})",
             )
+
+    def _check_disks(self, node: Node) -> Iterator[Finding]:
+        for machine in (item for item in self.resources if item.is_machine and item.name == node.name):
+            for name in self._module.undeclared_disks(node, machine):
+                yield Finding.at(
+                    self._topology.place_of(node),
+                    NOTHING,
+                    f"has no entry for the volume {name} of {node.name}, whose pods would lose its data",
+                    f"restore the entry; to detach the volume, set `retire: true` in that entry ({ERASURE_MANUAL})",
+                )
 
 
 def _key_of(volume: StateResource) -> str:

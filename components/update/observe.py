@@ -65,7 +65,7 @@ async def require_etcd_data(state: DeployedState, topology: Topology) -> None:
 
     Of the previews, only that of an `up` contacts the nodes for this.
     """
-    if not (state.kubeconfig and state.talos_cas and _is_part_of_update()):
+    if not (state.kubeconfig and state.talos_cas and is_part_of_update()):
         return
     if any(command.operation in ("destroy", "refresh") for command in invocations(pulumi.get_stack())):
         return  # These run the program with --run-program.
@@ -82,7 +82,7 @@ async def with_drift(
 
     Of the previews, only that of an `up` contacts the nodes for this.
     """
-    if not (state.kubeconfig and _is_part_of_update()):
+    if not (state.kubeconfig and is_part_of_update()):
         return state
     from talos_stacks.lifecycle.updates.catch_up import find_drift  # these are slow to import
     from talos_stacks.lifecycle.updates.drift import found_work
@@ -110,7 +110,18 @@ async def with_drift(
     return drift.state
 
 
-def _is_part_of_update() -> bool:
+async def is_configured(node: Node | NodeRef, state: DeployedState) -> bool:
+    """Return whether a machine answers with the cluster's certificate. During a rotation, it may have either one."""
+    for credentials in admin_candidates(state):
+        async with QUICK_PROBE.client_pool(credentials) as client_pool:
+            with suppress(TalosError):
+                await (await client_pool.client(node)).version()
+                return True
+    return False
+
+
+def is_part_of_update() -> bool:
+    """Return whether the program runs for an update, or for the preview that directly precedes one."""
     instructions = current_program().instructions
     if instructions.is_deletion_check or isinstance(settings.get_monitor(), mocks.MockMonitor):
         return False

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import Annotated, Any, Literal, Self
+from typing import Annotated, Any, Literal, Protocol, Self
 
 from pydantic import (
     AfterValidator,
@@ -125,6 +125,14 @@ VolumeName = Annotated[Name, AfterValidator(_validate_name_length)]
 Size = Annotated[str, *with_pattern(_SIZE, "a valid size", "use an integer and a unit, such as 100GiB")]
 
 
+class DeclaredVolume(Protocol):
+    """A volume's entry in the stack file."""
+
+    @property
+    def retire(self) -> bool:
+        """Whether the entry lets the volume leave its nodes."""
+
+
 class Volume(Model):
     """A filesystem on a dedicated disk, mounted at /var/mnt/<name>. Talos formats the disk if it is empty."""
 
@@ -137,6 +145,8 @@ class Volume(Model):
     roles: Annotated[tuple[RoleName, ...], AfterValidator(distinct)] = Field((), examples=[["controlplane"]])
     """The roles whose nodes get the volume. Each of those nodes must have the disk. Without this key, the volume is on
     the workers that have the disk, and on no control plane node."""
+    retire: Flag = False
+    """Unmount the volume on all nodes. Its disks keep their data. Remove the entry after that update."""
 
     def covers(self, role: Role) -> bool:
         """Return whether the nodes of a role get the volume if they have its disk."""

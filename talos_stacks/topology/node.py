@@ -7,7 +7,7 @@ from typing import Annotated, Any, ClassVar, Literal, Self, cast
 
 from pydantic import Field, PrivateAttr
 
-from talos_stacks.topology.disks import Disk, DiskEncryption, LocalVolume, SizedDisk, SlottedDisk
+from talos_stacks.topology.disks import DeclaredVolume, Disk, DiskEncryption, LocalVolume, SizedDisk, SlottedDisk
 from talos_stacks.topology.links import Link, LinkName, OtherLink
 from talos_stacks.topology.model import ADDRESS, Exclusive, Model, TemplateData
 from talos_stacks.topology.network import Addresses
@@ -276,6 +276,13 @@ class Platform(Model):
     def common_volume_names(self) -> tuple[str, ...]:
         """Return the names of the volumes that the platform declares for several nodes at once."""
         return ()
+
+    def declared_volumes(self, node: Node) -> Mapping[str, DeclaredVolume]:
+        """Return the entries that a node's volumes come from, also those that are retired or that it does not mount.
+
+        A platform whose volumes stay mounted for the life of their node has none.
+        """
+        return {}
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return a node's local volumes by name."""

@@ -99,7 +99,7 @@ platforms:
         mtu: 9000
         bond: {mode: 802.3ad, members: ["0000:18:00.0", "0000:18:00.1", "0000:18:00.2"], xmitHashPolicy: layer3+4, lacpRate: fast, miimon: 100}
         vlan: {id: 110, mtu: 1500}
-      volumes: {local: {disk: local, filesystem: xfs, minSize: 500GiB, roles: [worker]}}
+      volumes: {local: {disk: local, filesystem: xfs, minSize: 500GiB, roles: [worker], retire: false}}
     node: {installDisk: {path: /dev/disk/by-id/one}}
     worker:
       link: {<<: *link, name: bond1}
@@ -139,7 +139,7 @@ platforms:
       networkDevices: [{bridge: vmbr1, vlan: 40, mac: BC:24:11:00:00:02}]
       pci: [{mapping: gpu0, device: hostpci1, pcie: true, rombar: true, xvga: false}]
       mac: BC:24:11:00:00:01
-      volumes: {local: {slot: 1, size: 100, datastore: local-lvm, filesystem: ext4, cache: none}}
+      volumes: {local: {slot: 1, size: 100, datastore: local-lvm, filesystem: ext4, cache: none, retire: false}}
       datastore: local-zfs
       bridge: vmbr2
       vlan: 30

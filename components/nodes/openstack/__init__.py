@@ -4,7 +4,7 @@ from talos_stacks.topology.platforms.openstack import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
 from ..machine_reports import MachineReports
-from .changes import check_changes, disks, replaced_nodes, retired_volumes
+from .changes import check_changes, disks, replaced_nodes
 from .node import Node
 from .platform import Platform
 from .provider import cloud, environment, lifecycle_secrets, read_security_groups, server_of
@@ -37,7 +37,6 @@ class OpenStack(PlatformModule):
     read_security_groups = staticmethod(read_security_groups)
     check_changes = staticmethod(check_changes)
     replaced_nodes = staticmethod(replaced_nodes)
-    retired_volumes = staticmethod(retired_volumes)
     identify = staticmethod(identify)
     lost_devices = staticmethod(Platform.lost_devices)
     is_running = staticmethod(Platform.is_running)

@@ -4,7 +4,7 @@ from talos_stacks.topology.platforms.proxmox import PLATFORM
 
 from ..base import PlatformMessages, PlatformModule
 from . import changes
-from .deployed import nodes_with_data_disks, replaced_nodes
+from .deployed import replaced_nodes, undeclared_disks
 from .node import Node
 from .outage import find_outage
 from .platform import Platform
@@ -26,7 +26,7 @@ class Proxmox(PlatformModule):
     rewires = staticmethod(changes.rewires)
     environment = staticmethod(environment)
     check_changes = staticmethod(changes.check_changes)
-    nodes_with_data_disks = staticmethod(nodes_with_data_disks)
+    undeclared_disks = staticmethod(undeclared_disks)
     replaced_nodes = staticmethod(replaced_nodes)
     find_outage = staticmethod(find_outage)
     identify = staticmethod(Platform.identify)

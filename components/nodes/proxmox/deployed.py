@@ -1,19 +1,17 @@
 """The VMs in the Pulumi state."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.core import tokens
 from talos_stacks.machinery.values import get
 from talos_stacks.platforms.proxmox.guests import VmIdentity
-from talos_stacks.state import Resource, StateIndex
+from talos_stacks.state import Resource, StateIndex, StateResource
 from talos_stacks.state.proxmox import owned_disks
-from talos_stacks.topology import ProxmoxNode, Topology
-from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL
+from talos_stacks.topology import Node, ProxmoxNode, Topology
+from talos_stacks.topology.platforms.proxmox.settings import EPHEMERAL, interface_of, serial_of
 
 from ..base import ChangedKey
-from .disks import DETACHED_DISKS
 from .provider import vm_of
 
 
@@ -94,11 +92,16 @@ def kept_vms(topology: Topology, vms: Mapping[str, DeployedVm]) -> list[tuple[Pr
     return [(node, vm) for node, vm in deployed if not vm.is_replaced_by(node)]
 
 
-def nodes_with_data_disks(state: Sequence[Resource]) -> set[str]:
-    """Return the names of the nodes whose VMs have the disk of a volume, attached or not."""
-    detached = StateIndex(state).outputs(tokens.PROXMOX_PLATFORM).get(DETACHED_DISKS) or {}
-    disks = {name: vm.devices("disks")[1:] for name, vm in deployed_vms(state).items()}
-    return {*detached, *(name for name in disks if any(disk.get("serial") != EPHEMERAL for disk in disks[name]))}
+def undeclared_disks(node: Node, machine: StateResource) -> Iterator[str]:
+    """Yield the volumes whose name and slot a node's entry no longer has. Other rules reject a change of only one."""
+    vm = vm_of(node)
+    if vm.adopt:  # The state of an import has all disks, also those that stay outside the stack.
+        return
+    serials = {EPHEMERAL, *map(serial_of, vm.volumes)}
+    interfaces = set(map(interface_of, (*vm.volumes.values(), *vm.extra_disks.values())))
+    for disk in owned_disks(machine.outputs)[1:]:
+        if disk.get("serial") not in serials and disk["interface"] not in interfaces:
+            yield disk.get("serial") or f"at {disk['interface']}"
 
 
 def replaced_nodes(topology: Topology, state: Sequence[Resource]) -> dict[str, ChangedKey]:

@@ -50,7 +50,7 @@ def _check_volumes(node: ProxmoxNode, deployed: DeployedVm, location: Path) -> I
             yield Finding.at((*path, "slot"), volume.slot, message, f"set it back to {slot}")
         elif (owner := serials.get(interface)) and owner != serial:
             message = f"is the slot of the volume {owner} on {node.name}, so {name} would get that disk and its data"
-            hint = f"restore the name {owner}; for an empty disk, remove {owner} in one update and add {name} later"
+            hint = f"restore the name {owner}; for an empty disk, retire {owner} in one update and add {name} later"
             yield Finding.at((*path, "slot"), volume.slot, message, hint)
         elif interface not in serials and position < len(disks):
             message = f"cannot be added to {node.name} while removing {removed}: it would get an existing disk"

@@ -81,7 +81,7 @@ _PLATFORM = _keys(
     " pool network externalNetwork securityGroups loadBalancerPool vipPort floatingAddress vpc privateNetwork gateway"
     " talosApi kubernetesApi imageBucket bootImage talosPlatform",
     link=_LINK,
-    volumes={ANY_NAME: _keys("disk minSize filesystem roles")},
+    volumes={ANY_NAME: _keys("disk minSize filesystem roles retire")},
     serverGroups=_PLACEMENT,
     placementGroups=_PLACEMENT,
     bootVolume=_SYSTEM_VOLUME,

@@ -7,7 +7,6 @@ from unittest.mock import Mock
 
 import pytest
 from talos_stacks.components.changes.config_impact import ConfigImpactReporter
-from talos_stacks.components.changes.disks import check_lost_volumes
 
 from talos_stacks.machineconfig import Plan, make_plan
 from talos_stacks.machineconfig.final_config import generate_args
@@ -132,5 +131,4 @@ def test_lost_volume_has_one_warning(monkeypatch, is_still_declared):
     reporter = ConfigImpactReporter(new.topology, SourceLookup(new, "lab"))
     asyncio.run(reporter.hook(SimpleNamespace(name="gpu", old_inputs=old_inputs, new_inputs=new_inputs)))
     reporter._log_summary()
-    found = [*map(str, check_lost_volumes(change)), *(call.args[0] for call in warn.call_args_list)]
-    assert len([warning for warning in found if "longhorn" in warning]) == 1
+    assert len([call for call in warn.call_args_list if "longhorn" in call.args[0]]) == 1

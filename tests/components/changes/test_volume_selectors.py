@@ -2,9 +2,11 @@
 
 from dataclasses import replace
 
+import pytest
+
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.templates import context
-from tests.components.changes.support import ROOT, change_of, errors, warnings
+from tests.components.changes.support import ROOT, change_of, combined, errors, waive, warnings
 from tests.e2e.support.small import small_cluster
 from tests.machineconfig.homelab import DISK, three_nodes
 
@@ -25,11 +27,35 @@ def test_repaired_selector_warns_once_of_hidden_files(monkeypatch):
     assert warnings(replace(change_of(deployed=new), plan=new)) == []
 
 
-def test_roles_that_leave_out_a_node_with_the_volume_are_reported():
-    def plan(**volume):
-        return make_plan(three_nodes(worker=DISK, **volume), patches=ROOT / "patches")
+def volume_change(edit):
+    cluster = three_nodes(worker=DISK)
+    change = change_of(deployed=make_plan(cluster, patches=ROOT / "patches"))
+    edit(cluster)
+    return replace(change, plan=make_plan(cluster, patches=ROOT / "patches"))
 
-    change = change_of(deployed=plan())
-    (warning,) = warnings(replace(change, plan=plan(roles=["controlplane"])))
-    assert warning.startswith("platform.volumes.longhorn: is removed from gpu;")
-    assert warnings(replace(change, plan=plan(roles=["controlplane", "worker"]))) == []
+
+def edit_volume(**keys):
+    return lambda cluster: cluster["platform"]["volumes"]["longhorn"].update(keys)
+
+
+@pytest.mark.parametrize(
+    ("edit", "problem"),
+    [
+        (lambda cluster: cluster["platform"].pop("volumes"), "is missing"),
+        (edit_volume(roles=["controlplane"]), "would be unmounted"),
+        (lambda cluster: cluster["nodes"][-1].pop("disks"), "would be unmounted"),
+    ],
+    ids=["entry", "role", "disk"],
+)
+def test_bare_metal_node_loses_a_volume_only_on_request(edit, problem):
+    (error,) = errors(volume_change(edit))
+    assert error.startswith(f"platform.volumes.longhorn: {problem}, so pods on gpu") and "`retire: true`" in error
+    waived = volume_change(combined(edit, waive("breaking-change")))
+    assert errors(waived) == [] and not any("waivers" in warning for warning in warnings(waived))
+
+
+def test_retired_bare_metal_volume_is_unmounted_and_its_entry_can_go():
+    change = volume_change(edit_volume(retire=True))
+    assert errors(change) == [] and "longhorn" not in change.render_text(change.topology.node("gpu"))
+    without = volume_change(lambda cluster: cluster["platform"].pop("volumes")).plan
+    assert errors(replace(change_of(deployed=change.plan), plan=without)) == []

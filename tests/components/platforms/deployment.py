@@ -44,13 +44,18 @@ class Deployment:
         """What nodes report instead of the machine that they should run on, by name."""
         self.applied: list[Resource] = []
         """What the program sees of the configured nodes. Only a preview can have any, as it contacts no node."""
+        self.planned: dict[str, Resource] = {}
+        """The state that the last preview has planned."""
+        self.steps: list[Step] = []
+        """The steps of the last preview or update, even if it has failed."""
         self.build_image = AsyncMock()
         """What the program calls in place of ``ImageFactory.build``."""
 
     def copy(self, folder: Path) -> "Deployment":
         """Return an independent copy of the stack and its site, which is cheaper than another first update."""
         site = Site(self.site.kind, folder, *self.site.clusters)
-        shutil.copy(self.site.path, site.path)
+        if self.site.path.exists():  # Bare metal leaves nothing on its site.
+            shutil.copy(self.site.path, site.path)
         site.buckets.names |= self.site.buckets.names
         other = Deployment(site, self.name)
         other.state = copy.deepcopy(self.state)
@@ -62,7 +67,8 @@ class Deployment:
 
     def preview(self, cluster: Any, replace: Collection[str] = ()) -> list[Step]:
         """Return the steps that an update would take."""
-        return self._run(cluster, dict(self.state), replace, preview=True)
+        self.planned = dict(self.state)
+        return self._run(cluster, self.planned, replace, preview=True)
 
     def refresh(self) -> None:
         """Update the state from the site."""
@@ -98,6 +104,7 @@ class Deployment:
         if migrated := remove_disk_gaps(pulumi.StateMigrationArgs("", previous)):
             state.update({resource["urn"]: dict(resource) for resource in migrated.new_state})
         engine = Engine(self.site, self.plugin, state, preview=preview, replace=replace)
+        self.steps = engine.steps
         with (
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),
             proxmox_api(self.site.path, cluster, self.site.machines),

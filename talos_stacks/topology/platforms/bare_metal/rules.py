@@ -206,7 +206,8 @@ def _left_out_nodes(topology: Topology, name: str, volume: Volume) -> Iterator[t
 
 
 def _volumes(topology: Topology) -> Mapping[str, Volume]:
-    return topology.platform.volumes if isinstance(topology.platform, BareMetalSettings) else {}
+    volumes = topology.platform.volumes if isinstance(topology.platform, BareMetalSettings) else {}
+    return {name: volume for name, volume in volumes.items() if not volume.retire}
 
 
 def _disks(node: Node) -> Mapping[str, Disk]:

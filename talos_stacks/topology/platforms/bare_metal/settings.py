@@ -188,11 +188,15 @@ class BareMetalSettings(Platform):
         """Return the names in `platform.volumes`."""
         return tuple(self.volumes)
 
+    def declared_volumes(self, node: Node) -> Mapping[str, Volume]:
+        """Return `platform.volumes`."""
+        return self.volumes
+
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return the volumes that cover the node's role, and whose disks it has."""
         disks = node.disks if isinstance(node, BareMetalNode) else {}
         return {
             name: LocalVolume(name, volume, disks[volume.disk])
             for name, volume in self.volumes.items()
-            if volume.covers(node.known_role) and volume.disk in disks
+            if volume.covers(node.known_role) and volume.disk in disks and not volume.retire
         }

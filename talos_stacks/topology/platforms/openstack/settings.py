@@ -6,7 +6,7 @@ from typing import Annotated, ClassVar, Literal
 
 from pydantic import AfterValidator, Field
 
-from talos_stacks.topology.disks import LocalVolume, SizedDisk, VolumeName
+from talos_stacks.topology.disks import DeclaredVolume, LocalVolume, SizedDisk, VolumeName
 from talos_stacks.topology.model import Exclusive, Model
 from talos_stacks.topology.node import Node, Platform, PortForwardMode
 from talos_stacks.topology.role import MachineType
@@ -274,6 +274,10 @@ class OpenStackSettings(Platform):
     def boot_volume_of(self, node: Node) -> BootVolume | None:
         """Return a server's boot volume, or None if it boots from its flavor's disk."""
         return (node.boot_volume if isinstance(node, OpenStackNode) else None) or self.boot_volume
+
+    def declared_volumes(self, node: Node) -> Mapping[str, DeclaredVolume]:
+        """Return a server's `volumes`."""
+        return node.volumes if isinstance(node, OpenStackNode) else {}
 
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return a server's volumes by name."""

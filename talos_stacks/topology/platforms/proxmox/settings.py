@@ -125,6 +125,8 @@ class DataDisk(VmDisk):
     """The disk's SCSI slot, which cannot change later. The system disk uses slot 0."""
     filesystem: Literal["xfs", "ext4", "none"] = "xfs"
     """The filesystem to format the disk with. Use none to leave it raw and unmounted, such as for Ceph."""
+    retire: Flag = False
+    """Detach the disk, which stays in the VM as an unused disk with its data. Remove the entry after that update."""
 
 
 class NetworkDevice(Model):
@@ -186,7 +188,7 @@ class ProxmoxNode(Node):
     host: AsciiName | None = None
     """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] = "ovmf"
-    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
+    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it needs `talos-stacks replace`."""
     cpu: Cpu | None = None
     """The VM's CPU type. Defaults to `platform.cpu`."""
     scsi_controller: ScsiController | None = None
@@ -226,10 +228,9 @@ class ProxmoxNode(Node):
 
     @property
     def extra_disks(self) -> dict[str, VmDisk]:
-        """The disks besides the system disk by name: the one for /var, and the volumes."""
-        if self.ephemeral:
-            return {EPHEMERAL: self.ephemeral, **self.volumes}
-        return dict(self.volumes)
+        """The disks besides the system disk by name: the one for /var, and the volumes that are not retired."""
+        volumes: dict[str, VmDisk] = {name: volume for name, volume in self.volumes.items() if not volume.retire}
+        return {EPHEMERAL: self.ephemeral, **volumes} if self.ephemeral else volumes
 
     @property
     def is_vm(self) -> bool:
@@ -380,12 +381,15 @@ class ProxmoxSettings(Platform):
         """Return the Proxmox host that downloads a VM's boot image."""
         return self.host if self.shares_images else self.host_of(node)
 
+    def declared_volumes(self, node: Node) -> abc.Mapping[str, DataDisk]:
+        """Return a VM's `volumes`."""
+        return node.volumes if isinstance(node, ProxmoxNode) else {}
+
     def volumes_of(self, node: Node) -> abc.Mapping[str, LocalVolume]:
         """Return a VM's mounted volumes by name."""
-        volumes = node.volumes if isinstance(node, ProxmoxNode) else {}
         mounted = {}
-        for name, volume in volumes.items():
-            if volume.filesystem != "none":
+        for name, volume in self.declared_volumes(node).items():
+            if volume.filesystem != "none" and not volume.retire:
                 disk = SlottedDisk(slot=volume.slot, serial=serial_of(name))
                 mounted[name] = LocalVolume.filling(disk, volume.size, name, volume.filesystem)
         return mounted
