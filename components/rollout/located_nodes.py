@@ -108,6 +108,7 @@ async def _delete_node(task: NodeTask, machine_node: MachineNode) -> bool:
                 progress.activity(task.machine, "is retiring and does not respond, so its Node is deleted first")
             )
             await machine_node.delete()
+        await machine_node.hand_over_workloads(successor=None)
     except (NotReady, KubernetesError) as error:
         pulumi.log.warn(f"{error}; the Node of {task.machine.name} is deleted at the end of the update instead")
         return False

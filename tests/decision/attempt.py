@@ -5,15 +5,17 @@ The calls are those of `RecoveryGate`, without its waits. The judgments use only
 
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from functools import cache
 from types import SimpleNamespace
 from typing import NamedTuple
 
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload import decision, workload_list
-from talos_stacks.lifecycle.workload.record import RecoveryRecord
+from talos_stacks.lifecycle.workload.record import RecoveryRecord, parse_record
 from talos_stacks.lifecycle.workload.shortfalls import ChangedNode
 from tests.decision.cluster import AGENT, WEB, Cluster, Counts, Fault, Search
+
+_parse = cache(parse_record)
 
 
 class Goal(StrEnum):
@@ -35,7 +37,7 @@ class Situation(NamedTuple):
     """
 
     cluster: Cluster
-    annotations: frozenset[tuple[str, str]] = frozenset()
+    stored: frozenset[tuple[str, str]] = frozenset()
     before: frozenset[tuple[str, int]] = frozenset()
     wanted: int = 0
     may_scale: bool = True
@@ -44,12 +46,16 @@ class Situation(NamedTuple):
 def install(patches):
     """Let `WorkloadList` ask the attempt, which it gets in place of its clients."""
 
-    async def annotate(attempt, node, annotations):
-        attempt.annotations[node] = annotations[WORKLOADS]
+    async def write(attempt, record):
+        attempt.stored[record.name] = record.text
+
+    async def update(attempt, name, change):
+        record = change(_parse(attempt.stored.get(name, "")))
+        attempt.stored[name] = record.text if record else ""
 
     patches.setattr(workload_list, "ShortfallSearch", Search)
     patches.setattr(workload_list, "ReadyPods", Counts)
-    patches.setattr(workload_list, "nodes", SimpleNamespace(annotate=annotate))
+    patches.setattr(workload_list, "store", SimpleNamespace(write=write, update=update))
 
 
 class _List(workload_list.WorkloadList):
@@ -77,7 +83,7 @@ class Attempt:
     goal: Goal
     kind: str
     cluster: Cluster
-    annotations: dict
+    stored: dict
     before: dict
     wanted: int
     may_scale: bool
@@ -91,24 +97,23 @@ class Attempt:
 
     @classmethod
     def begin(cls, situation, goal, kind, story):
-        cluster, annotations, before, wanted, may_scale = situation
+        cluster, stored, before, wanted, may_scale = situation
         todo = frozenset(cluster.setup.workers)
         if goal is Goal.REVERT:
             todo = cluster.bad
         elif goal is Goal.REPEAT and kind:  # An update skips the nodes that have its change, and `reboot` does not.
             todo -= cluster.bad
-        state = dict(annotations), dict(before), wanted, may_scale
+        state = dict(stored), dict(before), wanted, may_scale
         attempt = cls(goal, kind, cluster, *state, todo, _List((), (), 1), {}, story=(*story, f"{goal}: {kind}"))
         attempt.may_be_killed = cluster.setup.is_thorough and not story
-        listed = [SimpleNamespace(name=name, annotations={WORKLOADS: text}) for name, text in annotations]
-        _run(attempt.workloads.read(attempt, listed))
+        _run(attempt.workloads.read(attempt, {name: _parse(text) for name, text in stored}))
         return attempt
 
     @property
     def key(self):
         """What the future depends on."""
         workloads, history = self.workloads, vars(self.workloads.history).values()
-        tables = self.annotations, self.before, self.down, workloads.records, workloads.changing, workloads.returned
+        tables = self.stored, self.before, self.down, workloads.records, workloads.changing, workloads.returned
         frozen = (frozenset(it.items() if isinstance(it, dict) else it) for it in (*tables, *history))
         return self.cluster, self.wanted, self.may_scale, self.todo, self.waiting, self.has_failed, *frozen
 
@@ -192,11 +197,7 @@ class Attempt:
         workloads = self.workloads
         steps = workloads.history.begin(node, node, [self.kind] if self.kind else [])
         if baselines := tuple(map(workloads.with_batch, self.cluster.baselines(node))):
-            _run(
-                workloads.begin(
-                    self, RecoveryRecord(node, node, node, NodeRef(node, ""), frozenset(), baselines, steps)
-                )
-            )
+            _run(workloads.begin(self, RecoveryRecord(node, node, NodeRef(node, ""), frozenset(), baselines, steps)))
 
     def _abandon(self, node):
         workloads = self.workloads
@@ -220,7 +221,7 @@ class Attempt:
     def _end_wait(self, node):
         """The wait passes, or times out once no node of its batch is down."""
         record = self.workloads.changing[node]
-        missing = _run(self.workloads.observe(self, (node, WORKLOADS)))
+        missing = _run(self.workloads.observe(self, node))
         has_failed = self.workloads.find_own(missing) is not None
         if not (has_failed and self.down):
             _run(self.workloads.end(self, record, None if has_failed else missing))
@@ -250,11 +251,11 @@ class Attempt:
         cluster = self.cluster
         for node in self.down:
             cluster = cluster.boot(node, is_bad=node in cluster.bad)
-        annotations = frozenset((node, text) for node, text in self.annotations.items() if text)
-        is_forgotten = self.story[-1] == "is killed" and not any(WEB.name in text for _, text in annotations)
+        stored = frozenset((node, text) for node, text in self.stored.items() if text)
+        is_forgotten = self.story[-1] == "is killed" and not any(WEB.name in text for _, text in stored)
         wanted = 0 if is_forgotten or cluster.ready >= min(self.wanted, len(cluster.pods)) else self.wanted
         before, may_scale = frozenset(self.before.items()), self.may_scale and cluster.setup.is_thorough
-        return [Situation(it, annotations, before, wanted, may_scale) for it in cluster.schedule()], self.story
+        return [Situation(it, stored, before, wanted, may_scale) for it in cluster.schedule()], self.story
 
     def _with(self, cluster):
         placements = cluster.schedule()

@@ -16,11 +16,11 @@ CONFIG, UPGRADE, REBOOT = Change(["config"], SYSCTLS), Change(["upgrade"]), Chan
 LIVE = replace(CONFIG, is_live=True)
 
 
-def missing(workload=WEB, *, after="w2", stuck_on=(), is_node_off=False, holder=None):
+def missing(workload=WEB, *, after="w2", stuck_on=(), is_node_off=False, deletes_node=False):
     """A config has reached cp1, w1 and w2. The workload had two pods on the last of them."""
     steps = frozenset(TakenStep(name, f"{name}.lan", "config") for name in ("cp1", "w1", "w2"))
     baseline = Baseline(workload, 4, on_node=2)
-    record = RecoveryRecord(after, after, holder or after, NodeRef(after, ""), SYSCTLS, (baseline,), steps)
+    record = RecoveryRecord(after, after, NodeRef(after, ""), SYSCTLS, (baseline,), steps, deletes_node=deletes_node)
     nodes = frozenset(f"{name}.lan" for name in stuck_on)
     return Missing(record, baseline, 3, nodes, nodes, is_node_off)
 
@@ -68,10 +68,10 @@ def node(name, *pods):
         # nodes that are off or erased
         (CONFIG, node("w3"), missing(is_node_off=True), False),
         (REBOOT, node("w3", AGENT), missing(AGENT, is_node_off=True), True),
-        (CONFIG, node("w3", WEB), missing(is_node_off=True, holder="cp1"), True),
-        (CONFIG, node("w3", WEB), missing(holder="cp1"), False),
-        (Change(is_planned_removal=True), node("w3", WEB), missing(is_node_off=True, holder="cp1"), True),
-        (REBOOT, node("w3", WEB), missing(is_node_off=True, holder="cp1"), False),
+        (CONFIG, node("w3", WEB), missing(is_node_off=True, deletes_node=True), True),
+        (CONFIG, node("w3", WEB), missing(deletes_node=True), False),
+        (Change(is_planned_removal=True), node("w3", WEB), missing(is_node_off=True, deletes_node=True), True),
+        (REBOOT, node("w3", WEB), missing(is_node_off=True, deletes_node=True), False),
     ],
 )
 def test_node_changes_only_if_that_may_be_the_repair(change, candidate, item, may_change):

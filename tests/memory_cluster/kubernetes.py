@@ -3,6 +3,7 @@
 import time
 from datetime import UTC, datetime
 
+from talos_stacks.lifecycle.workload import store
 from tests.clients.kubernetes.server import merge_patch, node, pod
 from tests.memory_cluster.resources import API_SERVER, CONTAINER_ID, pod_versions
 
@@ -47,6 +48,12 @@ class Kubernetes:
     @property
     def cordoned(self):
         return [name for name, item in self.nodes.items() if item["spec"].get("unschedulable")]
+
+    @property
+    def workload_records(self):
+        """The text of each record of the workload check, by the name of its node."""
+        empty = {"metadata": {"name": store.NAME, "namespace": "kube-system"}}
+        return self.objects["configmaps"].setdefault(store.NAME, empty).setdefault("data", {})
 
     def add(self, resource, *items):
         self.objects.setdefault(resource, {}).update({item["metadata"]["name"]: item for item in items})

@@ -163,6 +163,8 @@ class _ObjectRequest:
         item = merge_patch(self._body, {"metadata": {"namespace": self._parts["namespace"]}})
         if self._resource == "pods":
             self._cluster.workloads.admit(item)
+        if self._resource == "configmaps":
+            item["metadata"]["resourceVersion"] = "1"
         self._kubernetes.add(self._resource, item)
         return item
 
@@ -174,7 +176,13 @@ class _ObjectRequest:
         return item
 
     def _patch(self):
-        self._kubernetes.add(self._resource, merge_patch(self._get(), self._body))
+        item = merge_patch(self._get(), self._body)
+        if self._resource == "configmaps":
+            version = self._get()["metadata"].get("resourceVersion", "1")
+            if self._body.get("metadata", {}).get("resourceVersion") not in (None, version):
+                raise HttpError(409, "the object has been modified; please apply your changes to the latest version")
+            item["metadata"] = item["metadata"] | {"resourceVersion": str(int(version) + 1)}
+        self._kubernetes.add(self._resource, item)
         return self._get()
 
     def _patch_node(self):

@@ -1,12 +1,15 @@
 """Read and change ConfigMaps, including those with the configuration of a kubeadm cluster."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from http import HTTPStatus
 from typing import Any
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
 
 _PATH = "/api/v1/namespaces/kube-system/configmaps"
+_MAX_CONFLICTS = 100
+"""Each conflict is the success of another writer, and the nodes of a batch can all write at once."""
 
 
 async def read_data(client: Client, name: str) -> Mapping[str, str]:
@@ -28,7 +31,44 @@ async def merge_data(client: Client, name: str, data: Mapping[str, str | None]) 
         await client.merge(f"{_PATH}/{name}", {"data": data})
         return
     added = {key: value for key, value in data.items() if value is not None}
-    await client.post(_PATH, {"metadata": {"name": name}, "data": added})
+    with _unless_conflict():
+        await client.post(_PATH, {"metadata": {"name": name}, "data": added})
+        return
+    await client.merge(f"{_PATH}/{name}", {"data": data})  # Another writer has just created it.
+
+
+async def update_key(client: Client, name: str, key: str, change: Callable[[str], str]) -> None:
+    """Replace a value with what ``change`` makes of it. An empty text stands for no key. Raises KubernetesError.
+
+    If another writer changes the ConfigMap in between, ``change`` is called again.
+    """
+
+    async def attempt() -> None:
+        found = await _config_map(client, name)
+        old = (found.get("data") or {}).get(key, "")
+        new = change(old)
+        if new == old:
+            return
+        if found:
+            precondition = {"resourceVersion": found["metadata"].get("resourceVersion")}
+            await client.merge(f"{_PATH}/{name}", {"metadata": precondition, "data": {key: new or None}})
+        else:
+            await client.post(_PATH, {"metadata": {"name": name}, "data": {key: new}})
+
+    for _ in range(_MAX_CONFLICTS):
+        with _unless_conflict():
+            await attempt()
+            return
+    await attempt()
+
+
+@contextmanager
+def _unless_conflict() -> Iterator[None]:
+    try:
+        yield
+    except KubernetesError as error:
+        if error.status != HTTPStatus.CONFLICT:
+            raise
 
 
 SAVED_LABELS = "talos-stacks-node-labels"

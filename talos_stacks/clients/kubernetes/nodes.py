@@ -125,6 +125,10 @@ async def nodes(client: Client) -> Iterator[Node]:
     return map(Node.of, (await client.get(_NODES))["items"])
 
 
+async def read(client: Client, name: str) -> Node:
+    return Node.of(await client.get(f"{_NODES}/{name}"))
+
+
 def match(addresses: Mapping[str, str], listed: Sequence[Node]) -> dict[str, Node]:
     """Return the Node of each machine that has one, found by its address or else by its name."""
     stale_first = sorted(listed, key=lambda node: node.is_reporting)  # A new hostname leaves the old Node.
@@ -147,7 +151,7 @@ async def node_at(client: Client, address: str, name: str) -> Node | None:
     """
     named = None
     with unless_not_found():
-        named = Node.of(await client.get(f"{_NODES}/{name}"))
+        named = await read(client, name)
     if named and address in named.addresses:
         return named
     return next((node for node in await nodes(client) if address in node.addresses), named)

@@ -3,10 +3,19 @@
 These records are found or deleted by what was stored, so they are recognized instead of converted.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 FORMER_LEASE_PORTS = range(62000, 65000)
 """The public ports of the gateway leases of releases up to 0.9, whose commands may still run or have left a lease."""
+_WORKLOADS = "talos-stacks.dev/workloads"
+
+
+def former_workload_records(annotations: Mapping[str, str]) -> dict[str, tuple[str, bool]]:
+    """Return the records of the workload check that releases up to 0.12 kept on a Node, by annotation.
+
+    Each comes with whether its change has deleted a Node. Another Node held such a record, under a longer name.
+    """
+    return {key: (text, key != _WORKLOADS) for key, text in annotations.items() if key.startswith(_WORKLOADS)}
 
 
 def former_wipe_command(node: str, disks: Iterable[str]) -> str:

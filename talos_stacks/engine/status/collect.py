@@ -20,7 +20,6 @@ from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
 from talos_stacks.lifecycle.kubeadm_removal.machine import has_unfinished_removal
-from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.manifests.apply import describe_takeovers
 from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -151,7 +150,7 @@ async def observe_cluster(
             async with slots:
                 return await cluster.query_node(client_pool, node)
 
-        etcd, (kubernetes, rollouts), machines, open_ports, stale_vms = await asyncio.gather(
+        etcd, (kubernetes, open_records), machines, open_ports, stale_vms = await asyncio.gather(
             etcd_maintenance.collect_report(client_pool, topology.members),
             _list_kubernetes_nodes(client_pool, topology),
             asyncio.gather(*map(query_node, topology.nodes)),
@@ -186,9 +185,7 @@ async def observe_cluster(
         return replace(observed, kubernetes_error=kubernetes)
     foreign = frozenset(node.name for node in listed if "Talos" not in node.system)
     observed = replace(observed, unfinished_removals=tuple(filter(has_unfinished_removal, listed)))
-    records = replace(OpenRecords.of((*topology.nodes, *topology.retiring), listed), rollouts=rollouts).due_in(
-        topology, changed
-    )
+    records = open_records.due_in(topology, changed)
     observed = replace(observed, open_records=tuple(records), other_nodes=_other_nodes(topology, listed))
     takeovers = await _query_takeovers(topology, reports, credentials, resources)
     return replace(observed, foreign=foreign, cut_off=frozenset(cut_off), takeovers=tuple(takeovers))
@@ -239,16 +236,17 @@ async def _inspect(client_pool: ClientPool, topology: Topology, node: Node, repo
 
 async def _list_kubernetes_nodes(
     client_pool: ClientPool, topology: Topology
-) -> tuple[list[Heartbeat] | str | NoKubeconfig, unverified.Rollouts]:
-    """Return the Nodes and their Leases from the endpoint, or why that failed, and the manifests' open entries."""
+) -> tuple[list[Heartbeat] | str | NoKubeconfig, OpenRecords]:
+    """Return the Nodes and their Leases from the endpoint, or why that failed, and the open records."""
     last_error = ""
+    no_records = OpenRecords.of((), ())
     control_planes = topology.members if client_pool.has_kubeadm_credentials else topology.controlplanes
     for control_plane in control_planes:  # any of them can issue a kubeconfig
         try:
             context = await client_pool.kubernetes_context(control_plane)
         except (TalosError, CredentialsError) as error:
             if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED:
-                return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True), {}
+                return NoKubeconfig("only the role os:admin may get a kubeconfig", denied=True), no_records
             last_error = str(error)
             continue
         try:
@@ -258,8 +256,9 @@ async def _list_kubernetes_nodes(
                 timeout=_STATUS_PROBE.call_timeout,
             ) as client:
                 renewals = await nodes.last_heartbeats(client)
-                listed = [Heartbeat(node, renewals.get(node.name, 0.0)) for node in await nodes.nodes(client)]
-                return listed, await unverified.observe(client)
+                listed = list(await nodes.nodes(client))
+                heartbeats = [Heartbeat(node, renewals.get(node.name, 0.0)) for node in listed]
+                return heartbeats, await OpenRecords.read(client, (*topology.nodes, *topology.retiring), listed)
         except KubernetesError as error:
-            return str(error), {}
-    return NoKubeconfig(last_error), {}
+            return str(error), no_records
+    return NoKubeconfig(last_error), no_records

@@ -23,7 +23,7 @@ from talos_stacks.lifecycle.kubeadm_removal.machine import (
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.kubernetes_node import any_api, lift_own_cordon, poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.workload.record import records_on
+from talos_stacks.lifecycle.workload import store
 from talos_stacks.platforms.clients import UntrustedError, platform_client
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import KubeadmNode, Topology
@@ -75,19 +75,18 @@ class RemovalRevert:
         """
 
         async def forget(api: Client) -> None:
-            listed = list(await nodes.nodes(api))
-            if not any(node.is_foreign for node in listed):
+            if not any(node.is_foreign for node in await nodes.nodes(api)):
                 return
-            for node in listed:
-                if keys := [record.key for record in records_on(node) if successor in record.names]:
-                    await nodes.annotate(api, node.name, dict.fromkeys(keys))
+            for name, record in (await store.read_and_convert(api)).items():
+                if successor in record.names:
+                    await store.remove(api, name)
 
         control_planes = self._control_planes
         try:
             async with COMMAND_PROBE.client_pool(self.credentials) as client_pool:
                 await poll_api(client_pool, control_planes, control_planes[-1], COMMAND_PROBE, forget)
         except (NotReady, KubernetesError) as error:
-            problem = f"a Node may still have an annotation with the workloads of {successor}: {error}"
+            problem = f"the cluster may still have a record of the workloads of {successor}: {error}"
             warn(self.report, f"{problem}; to remove it, run the same command again")
 
     @property

@@ -41,10 +41,11 @@ from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node import load_balancers
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, FOREIGN_CORDON, TALOSCTL_CORDON, Marker
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
+from talos_stacks.lifecycle.workload import store
 from talos_stacks.lifecycle.workload.longhorn import ErasedDiskWatch, find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.lifecycle.workload.presets import find_checks
 from talos_stacks.lifecycle.workload.probe import WorkloadProbe
-from talos_stacks.lifecycle.workload.record import find_listed_workloads, records_on
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
 from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.state.report import ProgramReport, send
 
@@ -244,7 +245,7 @@ class MachineNode:
             return
         for _ in range(_DRAINS):
             timeout, report = self._task.drain_timeout, self._wait_options.report
-            guard, listed = self._guard_in(node), partial(find_listed_workloads, client)
+            guard, listed = await self._read_guard(), partial(store.find_listed_workloads, client)
             await drain(client, node.name, timeout=timeout, report=report, guard=guard, find_damaged=listed)
             await self._leave_load_balancers(node)
             await self._wait_for_detach(client, node.name)
@@ -275,10 +276,12 @@ class MachineNode:
             self._wait_options.report(progress.wait(machine, f"the load balancers to remove it ({remaining:.0f} s)"))
             await asyncio.sleep(remaining)
 
-    def _guard_in(self, node: Node) -> DrainGuard:
-        """The workload check has just written this record, possibly in another process."""
-        record = next((record for record in records_on(node) if record.name == self._task.machine.name), None)
-        if record is None or is_skipped() or not self._task.health_checks.workloads.is_enabled:
+    async def _read_guard(self) -> DrainGuard:
+        """The workload check has just written this node's record, possibly in another process."""
+        if is_skipped() or not self._task.health_checks.workloads.is_enabled:
+            return NO_GUARD
+        records = await self._with_retries(store.read)
+        if (record := records.get(self._task.machine.name)) is None:
             return NO_GUARD
         return DrainGuard({baseline.controller for baseline in record.baselines}, record.nodes_changed_before)
 
@@ -337,6 +340,23 @@ class MachineNode:
         client = await self._api()
         if node := await self._find(client):
             await nodes.delete(client, node.name)
+
+    async def hand_over_workloads(self, successor: NodeRef | None) -> None:
+        """Pass the record of an earlier change on to the successor, for a node that is removed without a drain.
+
+        Without a successor, the record goes: the user retires a dead node to continue without it.
+        """
+
+        def hand_over(record: RecoveryRecord | None) -> RecoveryRecord | None:
+            if record is None or record.deletes_node:
+                return record
+            return replace(record, machine=successor, deletes_node=True) if successor else None
+
+        try:
+            await self._with_retries(partial(store.update, name=self._task.machine.name, change=hand_over))
+        except KubernetesError as error:
+            if not error.is_etcd_alarm:  # The removal may be a part of its repair.
+                raise
 
     async def replace_daemon_pods(self, old_address: str) -> None:
         """Have the DaemonSets recreate their pods that still have the machine's old address."""

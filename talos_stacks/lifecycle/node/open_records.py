@@ -1,14 +1,16 @@
 """The list of what a change has touched, and nobody has seen healthy since.
 
-Most entries are annotations that precede some work on a node. The state adds the changed nodes that have no Node to
-annotate. Only a passing observation or the user removes an entry. The gates, the reports and the exit code read this.
+Most entries are annotations that precede some work on a node. Those of workloads are in ConfigMaps, and the state adds
+the changed nodes that have no Node to annotate. Only a passing observation or the user removes an entry. The gates, the
+reports and the exit code read this.
 """
 
+import contextlib
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from talos_stacks.clients.kubernetes import Client, Node, nodes
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.findings import join_names
@@ -25,7 +27,9 @@ from talos_stacks.lifecycle.node.annotations import (
 )
 from talos_stacks.lifecycle.node.kubernetes_node import query_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.workload.record import records_on
+from talos_stacks.lifecycle.workload import store
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
+from talos_stacks.lifecycle.workload.shortfalls import ChangedNode, ShortfallSearch
 from talos_stacks.lifecycle.workload.spec import is_skipped
 from talos_stacks.state.report import OpenRecord
 from talos_stacks.state.update_records import NONE_CHANGED, ChangedNodes
@@ -33,7 +37,7 @@ from talos_stacks.topology import Topology
 
 
 class Work(StrEnum):
-    """What a record is about. The values are the names of the annotations, and appear in JSON output.
+    """What a record is about. The values appear in JSON output, and most are the names of annotations.
 
     The way out of an earlier kind also deals with the later kinds, or has to come before theirs.
     """
@@ -60,20 +64,30 @@ _END_HOLD = "`up` continues with that once the node's hold ends"
 
 @dataclass(frozen=True)
 class OpenRecords:
-    """The records of a cluster, and the Node of each machine that has one."""
+    """The records of a cluster, and the Node of each machine that has one.
+
+    ``workloads`` has each record of the workload check, with only the workloads that lack pods now.
+    """
 
     records: Sequence[OpenRecord]
     nodes: Mapping[str, Node]
     rollouts: unverified.Rollouts = field(default_factory=dict)
+    workloads: Sequence[RecoveryRecord] = ()
 
     @classmethod
     def of(cls, machines: Iterable[Addressable], listed: Sequence[Node]) -> "OpenRecords":
-        """Find the records of these machines. A kubeadm machine can have its successor's address, and is left out."""
+        """Find the records on the machines' Nodes. A kubeadm machine can have its successor's address, and has none."""
         addresses = {machine.name: str(machine.address) for machine in machines}
         matched = nodes.match(addresses, [node for node in listed if not node.is_foreign])
         records = [record for name, node in matched.items() for record in _own_records(name, node)]
-        records += [record for node in listed for record in _workload_records(node)]
         return cls(records, matched)
+
+    @classmethod
+    async def read(cls, api: Client, machines: Iterable[Addressable], listed: Sequence[Node]) -> "OpenRecords":
+        """Find all records, and observe their workloads. This changes nothing. Raises KubernetesError."""
+        stored = await store.read(api, listed)
+        workloads = [await _keep_missing(api, record, listed) for record in stored.values()]
+        return replace(cls.of(machines, listed), rollouts=await unverified.observe(api), workloads=workloads)
 
     def names_with(self, *kinds: Work) -> set[str]:
         return {record.node for record in self.records if record.kind in kinds}
@@ -95,7 +109,8 @@ class OpenRecords:
             Work.SOAK: bool(topology.soak_seconds),
             Work.WORKLOADS: topology.rollout.workload_check.enabled and not is_skipped(),
         }
-        records = (*self.records, *_manifest_records(self.rollouts, held))
+        excluded = topology.rollout.workload_check.exclude_namespaces
+        records = (*self.records, *_workload_records(self.workloads, excluded), *_manifest_records(self.rollouts, held))
         due = [record for record in records if is_on.get(Work(record.kind), True)]
         unseen = {*failed, *self.find_absent(changed.names)}.intersection(node.name for node in topology.nodes)
         for name in unseen.difference(record.node for record in due):
@@ -126,8 +141,7 @@ async def read_open_records(
     """List the Nodes once, and return their records. By default, this waits only seconds for Kubernetes."""
 
     async def read(api: Client) -> OpenRecords:
-        records = OpenRecords.of(machines, list(await nodes.nodes(api)))
-        return replace(records, rollouts=await unverified.observe(api))
+        return await OpenRecords.read(api, machines, list(await nodes.nodes(api)))
 
     return await query_api(control_planes, credentials, wait_options, read)
 
@@ -187,10 +201,22 @@ def _manifest_records(rollouts: unverified.Rollouts, held: Collection[str]) -> I
         yield OpenRecord(str(workload), Work.MANIFEST, cause, _FIX_OR_REMOVE)
 
 
-def _workload_records(holder: Node) -> Iterator[OpenRecord]:
-    for record in records_on(holder):
-        workloads = join_names([str(baseline.controller) for baseline in record.baselines], limit=3)
-        cause = f"{workloads or 'its workloads'} had not come back after its last change"
+async def _keep_missing(api: Client, record: RecoveryRecord, listed: Sequence[Node]) -> RecoveryRecord:
+    """Workloads that cannot be observed stay, because their check has not passed."""
+    machine = record.machine
+    node = nodes.match({machine.name: machine.address}, listed).get(machine.name) if machine else None
+    with contextlib.suppress(KubernetesError):
+        shortfalls = await ShortfallSearch(api, ChangedNode.of(record, node)).find(record.baselines)
+        return replace(record, baselines=tuple(shortfall.baseline for shortfall in shortfalls))
+    return record
+
+
+def _workload_records(records: Iterable[RecoveryRecord], excluded: Collection[str]) -> Iterator[OpenRecord]:
+    for record in records:
+        missing = [str(item.controller) for item in record.baselines if item.controller.namespace not in excluded]
+        if not missing:
+            continue
+        cause = f"{join_names(missing, limit=3)} had not come back after its last change"
         way_out = (
             _FIX_OR_REVERT if record.machine else "scale the workload down or make room, and run `talos-stacks up`"
         )

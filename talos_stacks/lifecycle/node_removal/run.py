@@ -178,8 +178,10 @@ class _Removal:
         self._may_be_dead = may_be_dead
         self._on_reset = on_reset
         self._retires = self._machine.name in membership.retiring
-        successor = None if self._retires else self._machine
-        self._outage = NodeOutage(membership, client_pool, wait_options, successor=successor, is_command=is_command)
+        self._successor = None if self._retires else self._machine
+        self._outage = NodeOutage(
+            membership, client_pool, wait_options, successor=self._successor, is_command=is_command
+        )
         self._node = self._outage.node
         self._etcd_member = self._outage.member
         self._reset_boot_id = ""  # the boot ID at the time of the reset request
@@ -214,8 +216,8 @@ class _Removal:
                 attempts -= 1
                 if not attempts or not _was_interrupted(error):
                     raise
-        if self._retires and not self._alone:
-            await self._wait_for_recovery()
+        if not self._alone:
+            await self._settle_workloads()
         if observed.state is RemovalState.MAINTENANCE:
             await self._report_reset(True)
             return Erasure.SEEN
@@ -229,7 +231,11 @@ class _Removal:
         if self._on_reset:
             await self._on_reset(is_reset)
 
-    async def _wait_for_recovery(self) -> None:
+    async def _settle_workloads(self) -> None:
+        """Leave the workloads to the successor, or wait for them on the other nodes."""
+        await self._node.hand_over_workloads(self._successor)
+        if not self._retires:
+            return
         try:
             if self._outage.prior.was_serving:
                 await self._node.wait_for_workload()

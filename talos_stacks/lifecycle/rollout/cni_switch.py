@@ -14,11 +14,12 @@ from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, QUICK_PROBE, WaitOptions, warn
-from talos_stacks.lifecycle.node.annotations import CNI_BOOT, CNI_SWITCH, WORKLOADS
+from talos_stacks.lifecycle.node.annotations import CNI_BOOT, CNI_SWITCH
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
+from talos_stacks.lifecycle.workload import store
 from talos_stacks.lifecycle.workload.baseline import Loss, read_baselines
 from talos_stacks.lifecycle.workload.record import RecoveryRecord, parse_record
 from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
@@ -47,8 +48,9 @@ class CniSwitch:
 
         async def is_accepted(api: Client, found: _Nodes) -> bool:
             if switches:
+                stored = await store.read_and_convert(api)
                 for machine, node in found.items():
-                    await self._note_workloads(api, machine, node)
+                    await self._note_workloads(api, machine, node, stored.get(machine.name))
                 return True
             if _without_boot(found):
                 return True
@@ -114,7 +116,7 @@ class CniSwitch:
             except KubernetesError as error:
                 raise OperationError(f"cannot keep track of the switch to another CNI: {error}") from None
 
-    async def _note_workloads(self, api: Client, machine: NodeRef, node: Node) -> None:
+    async def _note_workloads(self, api: Client, machine: NodeRef, node: Node, stored: RecoveryRecord | None) -> None:
         """The revert of a switch is a switch too, and has to bring back what ran before the first one."""
         excluded = self._topology.rollout.workload_check.exclude_namespaces
         report = partial(warn, self._wait_options.report)
@@ -122,13 +124,14 @@ class CniSwitch:
         record = RecoveryRecord(
             name=machine.name,
             node_name=node.name,
-            holder=node.name,
             machine=machine,
             settings=frozenset(),
             baselines=tuple(baselines),
         )
-        text = record.including(_whole_record(node)).text
-        await nodes.annotate(api, node.name, {CNI_SWITCH: text, CNI_BOOT: None, WORKLOADS: None})
+        text = record.including(_noted_record(node)).including(stored).text
+        await nodes.annotate(api, node.name, {CNI_SWITCH: text, CNI_BOOT: None})
+        if stored:
+            await store.remove(api, machine.name)
 
     async def _end_after_last_reboot(self, api: Client, found: _Nodes) -> Sequence[str]:
         """Return the nodes that have yet to reboot. If there are none, hand the notes over to the workload check."""
@@ -136,9 +139,9 @@ class CniSwitch:
         if left := [machine.name for machine, node in noted.items() if await self._must_reboot(machine, node)]:
             return left
         for node in noted.values():
-            record = _whole_record(node)
-            text = record.text if record else None
-            await nodes.annotate(api, node.name, {CNI_SWITCH: None, CNI_BOOT: None, WORKLOADS: text})
+            if record := _noted_record(node):
+                await store.update(api, record.name, record.including)
+            await nodes.annotate(api, node.name, {CNI_SWITCH: None, CNI_BOOT: None})
         return []
 
     async def _must_reboot(self, machine: NodeRef, node: Node) -> bool:
@@ -159,10 +162,8 @@ def _without_boot(found: _Nodes) -> list[NodeRef]:
     return [machine for machine in noted if CNI_BOOT not in found[machine].annotations]
 
 
-def _whole_record(node: Node) -> RecoveryRecord | None:
-    """Return the record in a Node's note, together with its ordinary one."""
-    noted, ordinary = (parse_record(node.name, node.annotations.get(key, "")) for key in (CNI_SWITCH, WORKLOADS))
-    return noted.including(ordinary) if noted else ordinary
+def _noted_record(node: Node) -> RecoveryRecord | None:
+    return parse_record(node.annotations.get(CNI_SWITCH, ""))
 
 
 def _without_checks(topology: Topology) -> Topology:

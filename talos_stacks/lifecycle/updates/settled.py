@@ -25,6 +25,6 @@ async def is_settled(state: DeployedState, topology: Topology, credentials: Cred
     )
     if unverified or any(inspection.all_faults or inspection.unknown for inspection in inspections.values()):
         return False
-    if isinstance(records, Unknown) or records.records or records.rollouts:
+    if isinstance(records, Unknown) or records.records or records.rollouts or records.workloads:
         return False
     return not any(COMMAND in node.annotations for node in records.nodes.values())  # An update removes an expired one.

@@ -1,6 +1,5 @@
-"""The annotation that lists the workloads that have to come back after a node's change."""
+"""The record of the workloads that have to come back after a node's change."""
 
-import hashlib
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
@@ -8,14 +7,12 @@ from dataclasses import astuple, dataclass, replace
 from functools import cached_property
 from typing import NamedTuple
 
-from talos_stacks.clients.kubernetes import Client, Node, nodes
 from talos_stacks.clients.kubernetes.objects import Reference
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.baseline import Baseline
 
 _MAX_BYTES = 24_000
-"""All annotations of a Node may have 256 KiB, and one Node can hold the records of several removed ones."""
+"""The records of all nodes share one ConfigMap."""
 UNPLANNED = "other"
 """The kind of a step that nothing reverts, such as a plain reboot."""
 EARLIER = "earlier"
@@ -37,30 +34,21 @@ class RecoveryRecord:
     Attributes:
         name: The name of the changed node in the stack file.
         node_name: The name of its Node before the change.
-        holder: The Node with the annotation. That is another one if the change deletes the Node.
         machine: The node or its successor. None if it leaves without one.
         settings: The settings that the change has touched in the machine config.
         steps: The steps that the rollout has taken so far, on this node and on all others.
         has_failed: The workloads were seen to fail, and are not only listed for a change that has begun.
+        deletes_node: The change deletes the Node.
     """
 
     name: str
     node_name: str
-    holder: str
     machine: NodeRef | None
     settings: frozenset[str]
     baselines: tuple[Baseline, ...]
     steps: frozenset[TakenStep] = frozenset()
     has_failed: bool = False
-
-    @property
-    def deletes_node(self) -> bool:
-        return self.holder != self.node_name
-
-    @property
-    def key(self) -> str:
-        """The name of the annotation. A node's name can be too long for one."""
-        return f"{WORKLOADS}-{hashlib.sha256(self.name.encode()).hexdigest()[:8]}" if self.deletes_node else WORKLOADS
+    deletes_node: bool = False
 
     @property
     def names(self) -> frozenset[str]:
@@ -80,7 +68,7 @@ class RecoveryRecord:
 
     @cached_property
     def text(self) -> str:
-        """The annotation's value. If the workloads do not fit, the last ones are left out."""
+        """The stored form. If the workloads do not fit, the last ones are left out."""
         workloads, size = [], 0
         for baseline in self.baselines:
             entry = [*astuple(baseline.controller), baseline.ready, baseline.has_count, baseline.selector]
@@ -98,6 +86,7 @@ class RecoveryRecord:
             "workloads": workloads,
             "steps": steps,
             "hasFailed": self.has_failed,
+            "deletesNode": self.deletes_node,
             "onNode": [baseline.on_node for baseline in self.baselines[: len(workloads)]],
         }
         return json.dumps(fields, separators=(",", ":"))
@@ -124,21 +113,8 @@ class RecoveryRecord:
         return replace(self, settings=settings, baselines=highest, steps=steps, has_failed=has_failed)
 
 
-def records_on(node: Node) -> Iterator[RecoveryRecord]:
-    """Yield the valid records in a Node's annotations."""
-    for key, text in node.annotations.items():
-        if key.startswith(WORKLOADS) and (record := parse_record(node.name, text)) and record.key == key:
-            yield record
-
-
-async def find_listed_workloads(client: Client) -> set[Reference]:
-    """Return the workloads in the records of all Nodes. Raises KubernetesError."""
-    records = (record for node in await nodes.nodes(client) for record in records_on(node))
-    return {baseline.controller for record in records for baseline in record.baselines}
-
-
-def parse_record(holder: str, text: str) -> RecoveryRecord | None:
-    """Return the record in an annotation of the Node ``holder``, or None if it is invalid."""
+def parse_record(text: str) -> RecoveryRecord | None:
+    """Return the record with this stored form, or None if it is invalid."""
     try:
         fields = json.loads(text)
         workloads = fields["workloads"]
@@ -152,12 +128,12 @@ def parse_record(holder: str, text: str) -> RecoveryRecord | None:
         return RecoveryRecord(
             name=str(fields["name"]),
             node_name=str(fields["node"]),
-            holder=holder,
             machine=NodeRef(str(machine[0]), str(machine[1])) if machine else None,
             settings=frozenset(map(str, fields["settings"])),
             baselines=baselines,
             steps=frozenset(_parse_steps(steps)),
             has_failed=bool(fields.get("hasFailed")),
+            deletes_node=bool(fields.get("deletesNode")),
         )
     except (LookupError, ValueError, TypeError, AttributeError):
         return None

@@ -13,16 +13,16 @@ from talos_stacks.clients.kubernetes.controllers import controllers_of
 from talos_stacks.clients.kubernetes.drain import is_evictable
 from talos_stacks.clients.kubernetes.pods import is_serving, pods_on
 from talos_stacks.clients.talos import Credentials, NotReady
-from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
+from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health import etcd_alarms, polling
 from talos_stacks.lifecycle.health.polling import ONE_TRY, QUICK_PROBE, WaitOptions, label, poll_until, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import WORKLOAD_BACKOFF, describe_absent_nodes, poll_api
 from talos_stacks.lifecycle.node.lease_gate import CLIENT_ERRORS, LeaseGate
 from talos_stacks.lifecycle.node.spec import NodeRef, with_moved
+from talos_stacks.lifecycle.workload import store
 from talos_stacks.lifecycle.workload.baseline import read_baselines
 from talos_stacks.lifecycle.workload.decision import Candidate, Change, Missing, find_obstacle, find_repair_order
 from talos_stacks.lifecycle.workload.record import RecoveryRecord
@@ -150,7 +150,7 @@ class RecoveryGate:
         try:
             with self._unless_etcd_alarm(machine):
                 async with wait_options.client_pool(self._credentials) as client_pool:
-                    await self._read(client_pool, wait_options, machine)  # before this node gets its new annotation
+                    await self._read(client_pool, wait_options, machine)  # before this node gets its new record
                     await poll_api(client_pool, self._list.control_planes, machine, wait_options, note)
         except (NotReady, OperationError) as error:
             if not change.is_repair:
@@ -163,11 +163,11 @@ class RecoveryGate:
         self._history.complete(machine.name)
         if not (record := self._changing.get(machine.name)):
             return
-        key = self._list.add(record)
+        self._list.add(record)
         missing: list[Missing] = []
 
         async def find() -> Missing | None:
-            missing[:] = await self._list.observe(client_pool, key)
+            missing[:] = await self._list.observe(client_pool, record.name)
             return self._list.find_own(missing)
 
         async with self._connect() as client_pool:
@@ -202,7 +202,7 @@ class RecoveryGate:
         if not self._is_on:
             return
         self._has_read = False
-        # The last check of an operation reads the annotations too, so an outage need not keep a repair from its end.
+        # The last check of an operation reads the records too, so an outage need not keep a repair from its end.
         must_know = self._list.has_joined or self._list.returned or self._changing
         briefly = replace(QUICK_PROBE, timeout=min(polling.BRIEF_OUTAGE, self._wait_options.timeout))
         async with self._connect() as client_pool:
@@ -215,9 +215,9 @@ class RecoveryGate:
         for name in list(self._changing):  # an erasure, which has no wait of its own
             self._history.complete(name)
             await self._end_without_wait(name)
-        for key, record in self._list.records.items():
+        for name, record in self._list.records.items():
             if members is not None and record.machine and record.machine.name not in members:
-                self._list.records[key] = replace(record, machine=None)
+                self._list.records[name] = replace(record, machine=None)
         await self._wait_for_all(lambda item: names is None or not item.record.names.isdisjoint(names))
 
     async def _wait_for_all(self, is_due: Callable[[Missing], bool]) -> None:
@@ -300,8 +300,8 @@ class RecoveryGate:
         async with self._lock:
             if not self._has_read:
                 members, subject = self._list.control_planes, self._subject(machine)
-                listed = await poll_api(client_pool, members, subject, wait_options, nodes.nodes)
-                await self._list.read(client_pool, listed)
+                found = await poll_api(client_pool, members, subject, wait_options, store.read_and_convert)
+                await self._list.read(client_pool, found)
                 self._has_read = True
 
     async def _end(self, client_pool: ClientPool, record: RecoveryRecord, missing: Sequence[Missing] | None) -> None:
@@ -330,26 +330,19 @@ class RecoveryGate:
         if not node.ready:
             return None
         baselines = await read_baselines(api, node, self._excluded, change.loss, self._warn_once)
-        # The deletion of a Node would take the record of an earlier change with it.
-        earlier = self._list.records.get((machine.name, WORKLOADS)) if change.deletes_node else None
+        # What an earlier change still lacks has to come back elsewhere too, or on the successor.
+        earlier = self._list.records.get(machine.name) if change.deletes_node else None
         if not baselines and not earlier:
             return None
         return RecoveryRecord(
             name=machine.name,
             node_name=node.name,
-            holder=await self._find_other_holder(api, machine) or node.name if change.deletes_node else node.name,
             machine=change.successor if change.deletes_node else machine,
             settings=change.settings,
             baselines=tuple(map(self._list.with_batch, baselines)),
             steps=steps,
+            deletes_node=change.deletes_node,
         ).including(earlier)
-
-    async def _find_other_holder(self, api: Client, machine: NodeRef) -> str:
-        """Return the Node of another control plane, if possible one that stays."""
-        for other in sorted(self._list.control_planes, key=lambda other: other.retire or not has_talos(other)):
-            if other.address != machine.address and (node := await nodes.node_at(api, other.address, other.name)):
-                return node.name
-        return ""
 
     def _subject(self, machine: Addressable | None) -> NodeRef:
         return NodeRef.of(machine or self._list.control_planes[-1])

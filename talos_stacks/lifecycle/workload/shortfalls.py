@@ -11,7 +11,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
+from talos_stacks.clients.kubernetes.client import unless_not_found
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.objects import Reference, last_warning
 from talos_stacks.clients.kubernetes.pods import (
@@ -30,6 +31,7 @@ from talos_stacks.clients.talos.models import Container
 from talos_stacks.core.concurrency import Once
 from talos_stacks.core.secrets.masking import masked_line
 from talos_stacks.findings import plural
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.workload.baseline import (
     Baseline,
     count_pods,
@@ -38,6 +40,7 @@ from talos_stacks.lifecycle.workload.baseline import (
     is_long_running,
     read_update,
 )
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
 
 _MAX_MESSAGE = 200  # characters
 _MAX_SEARCHED = 250  # pods
@@ -87,24 +90,34 @@ class ChangedNode:
         old_name: The name of the Node before the change.
         name: The name of the node or its successor. Empty if it has left without one.
         node: The Node with that name, if it is registered.
-        containers: Lists the containers that run on it.
+        containers: Lists the containers that run on it. Without it, only Kubernetes is asked.
         is_unverified: No gate has seen its kubelet work since its last change.
-        failed_on: The changed Nodes, if the workloads were seen to fail. Scaling them is then no proof of a repair.
+        failed_on: The changed Nodes, if the workloads were seen to fail. Their pods there must then stop crashing.
+        is_removal: The change deletes the Node with the old name.
     """
 
     old_name: str
     name: str
     node: Node | None
-    containers: Callable[[], Coroutine[Any, Any, Sequence[Container]]]
+    containers: Callable[[], Coroutine[Any, Any, Sequence[Container]]] | None = None
     is_unverified: bool = False
     failed_on: Collection[str] = ()
+    is_removal: bool = False
+
+    @classmethod
+    def of(cls, record: RecoveryRecord, node: Node | None) -> "ChangedNode":
+        """Return what Kubernetes alone tells about the node of a record."""
+        return cls(
+            old_name=record.node_name,
+            name=record.machine.name if record.machine else "",
+            node=node,
+            is_unverified=bool(node and UNVERIFIED in node.annotations),
+            failed_on={step.node_name for step in record.steps if record.has_failed and record.machine},
+            is_removal=record.deletes_node,
+        )
 
 
-async def _no_containers() -> Sequence[Container]:
-    return ()
-
-
-NO_NODE = ChangedNode("", "", None, _no_containers)
+NO_NODE = ChangedNode("", "", None)
 """For a search that takes the status of every pod as it is."""
 
 
@@ -118,7 +131,7 @@ class ShortfallSearch:
         self._api = api
         self._changed = changed
         self._controllers = Controllers(api)
-        self._containers = Once(changed.containers)
+        self._containers = Once(changed.containers) if changed.containers else None
         self._names = {changed.old_name, changed.node.name if changed.node else ""} - {""}
         self._local_pods: list[Pod] = []
         self.returned: list[Baseline] = []
@@ -158,9 +171,6 @@ class ShortfallSearch:
             ready = min(ready, counted.reported_available)
         needed = min(baseline.ready, len(count.pods)) if counted.wanted is None else counted.needed(baseline.ready)
         failed_on = self._changed.failed_on
-        if failed_on and counted.wanted == 0 and baseline.controller.group == "apps":
-            seen = "it has failed, and is now scaled to zero"
-            return Shortfall(baseline, f"{baseline.controller} to have a ready pod", seen)
         crashing = sum(is_failing(pod) and pod["spec"].get("nodeName") in failed_on for pod in unready)
         needed = max(needed, ready + crashing)
         if ready >= needed or await self._is_short_by_update(baseline, counted):
@@ -229,16 +239,27 @@ class ShortfallSearch:
             return f"has not yet been ready for its minReadySeconds of {controller.min_ready_seconds}"
         node, name = self._changed.node, pod["spec"].get("nodeName")
         if node is None or name != node.name:
-            return "is reported as ready, but its Node is gone" if name == self._changed.old_name else ""
+            is_gone = name == self._changed.old_name and not await self._is_removal_undone()
+            return "is reported as ready, but its Node is gone" if is_gone else ""
         if self._changed.is_unverified:
             return "is reported as ready, but its kubelet has not been seen to work since the node's last change"
         if not node.ready:
             return "is reported as ready, but its Node is not ready"
+        if self._containers is None:
+            return ""
         for status in pod["status"].get("containerStatuses") or ():
             reported = status.get("containerID", "").rpartition("/")[2]
             if reported and not any(item.running and reported.startswith(item.id) for item in await self._containers()):
                 return f"is reported as ready, but its container {status['name']} does not run"
         return ""
+
+    async def _is_removal_undone(self) -> bool:
+        """A removal cordons its Node first, and uncordons it only if it stops before the machine goes down."""
+        if self._changed.is_removal:
+            with unless_not_found():
+                node = await nodes.read(self._api, self._changed.old_name)
+                return node.ready and not node.unschedulable
+        return False
 
     async def _explain_missing_pod(self, controller: Controller) -> str:
         for condition in (controller.found.get("status") or {}).get("conditions") or ():

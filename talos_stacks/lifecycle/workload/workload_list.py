@@ -1,17 +1,17 @@
 """The workloads that a change has touched, and that nobody has seen back since.
 
-A Node has an annotation with its workloads from before its change until they are back, and again if they fail later.
-Pulumi records a change even if its gate fails or is killed, so only the annotation tells the next run about the damage.
+A node has a record with its workloads from before its change until they are back, and again if they fail later.
+Pulumi records a change even if its gate fails or is killed, so only that record tells the next run about the damage.
 No answer is cached here: each caller observes the workloads again, and only a passing observation removes one.
 """
 
 import contextlib
 import math
 import time
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 
-from talos_stacks.clients.kubernetes import Client, Node, nodes
+from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.pods import Pod, is_failing
 from talos_stacks.clients.talos import TalosError
@@ -21,17 +21,15 @@ from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health import kubelet
 from talos_stacks.lifecycle.health.polling import ONE_TRY
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.node.annotations import UNVERIFIED, WORKLOADS
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.lease_gate import CLIENT_ERRORS, describe_error
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.workload import store
 from talos_stacks.lifecycle.workload.baseline import Baseline
 from talos_stacks.lifecycle.workload.decision import History, Missing
-from talos_stacks.lifecycle.workload.record import RecoveryRecord, records_on
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
 from talos_stacks.lifecycle.workload.shortfalls import NO_NODE, ChangedNode, ReadyPods, Shortfall, ShortfallSearch
 
-Key = tuple[str, str]
-"""The name of a changed node, and of its annotation."""
 _CONTAINERS_TIMEOUT = 30.0  # seconds
 
 
@@ -39,7 +37,7 @@ class WorkloadList:
     """One operation's copy of the list.
 
     Attributes:
-        records: The records with workloads that are not back.
+        records: The records with workloads that are not back, by the name of the changed node.
         changing: The record of each node from before its change until the end of its own wait.
         returned: The workloads that have come back, each with the last change that touched it. A DaemonSet and a
             static pod have an entry for each Node.
@@ -50,7 +48,7 @@ class WorkloadList:
     def __init__(self, control_planes: Sequence[NodeRef], excluded: Collection[str], longest_start: float) -> None:
         """A pod that has not become ready within ``longest_start`` seconds is stuck."""
         self.control_planes = control_planes
-        self.records: dict[Key, RecoveryRecord] = {}
+        self.records: dict[str, RecoveryRecord] = {}
         self.changing: dict[str, RecoveryRecord] = {}
         self.history = History()
         self.returned: dict[tuple[Reference, str], tuple[Baseline, RecoveryRecord]] = {}
@@ -58,52 +56,50 @@ class WorkloadList:
         self.has_joined = False
         self._excluded = excluded
         self._longest_start = longest_start
-        self._stored: dict[Key, str] = {}  # the annotations, as this operation has last read or written them
+        self._stored: dict[str, str] = {}  # the texts of the records, as this operation has last read or written them
         self._unready_since: dict[str, float] = {}  # by the UID of a pod
 
-    async def read(self, client_pool: ClientPool, listed: Iterable[Node]) -> None:
+    async def read(self, client_pool: ClientPool, found: Mapping[str, RecoveryRecord]) -> None:
         """Take over what other operations have stored or removed since the last call."""
-        found = {(record.name, record.key): record for node in listed for record in records_on(node)}
-        for key in sorted(found.keys() | self._stored.keys()):
-            record = found.get(key)
-            if key[0] in self.changing or self._stored.get(key, "") == (record.text if record else ""):
+        for name in sorted(found.keys() | self._stored.keys()):
+            record = found.get(name)
+            if name in self.changing or self._stored.get(name, "") == (record.text if record else ""):
                 continue
-            self.records.pop(key, None)
-            self._stored.pop(key, None)
+            self.records.pop(name, None)
+            self._stored.pop(name, None)
             if record:
-                self.records[key], self._stored[key] = record, record.text
-                missing = await self.observe(client_pool, key, is_inherited=True)
+                self.records[name], self._stored[name] = record, record.text
+                missing = await self.observe(client_pool, name, is_inherited=True)
                 self.history.inherit(replace(record, baselines=tuple(item.baseline for item in missing)))
-                await self._store(client_pool, record)
+                await self._store(client_pool, name)
 
     async def begin(self, api: Client, record: RecoveryRecord) -> None:
         """Store a node's workloads before its change. Raises KubernetesError."""
-        key = record.name, record.key
-        self.changing[record.name] = record  # first, or another node could take the annotation for a leftover
-        text = self.history.before_change(record.including(self.records.get(key))).text
-        await nodes.annotate(api, record.holder, {record.key: text})
-        self._stored[key] = text
-        if record.deletes_node:  # This record has taken over what the Node's own annotation lists.
-            self.records.pop((record.name, WORKLOADS), None)
+        name = record.name
+        self.changing[name] = record  # first, or another node could take the stored record for a leftover
+        whole = self.history.before_change(record.including(self.records.get(name)))
+        await store.write(api, whole)
+        self._stored[name] = whole.text
+        if record.deletes_node:  # This record has taken over what the earlier one lists.
+            self.records.pop(name, None)
 
-    def add(self, record: RecoveryRecord) -> Key:
-        """Count a record's workloads as missing, together with those of an earlier change of its node."""
-        key = record.name, record.key
-        self.records[key] = record.including(self.records.get(key))
-        return key
+    def add(self, record: RecoveryRecord) -> str:
+        """Count a record's workloads as missing, with those of an earlier change of its node. Return its name."""
+        self.records[record.name] = record.including(self.records.get(record.name))
+        return record.name
 
     async def end(self, client_pool: ClientPool, record: RecoveryRecord, missing: Sequence[Missing] | None) -> None:
         """Store what is left of a record of this operation. ``missing`` is None if its own wait has failed."""
-        name, key = record.name, (record.name, record.key)
+        name = record.name
         if self.changing.get(name) is record:
             del self.changing[name]
-        if left := self.records.get(key):
+        if left := self.records.get(name):
             is_stuck_elsewhere = any(self.history.is_on_changed_node(item.nodes, name) for item in missing or ())
             if is_stuck_elsewhere and not self.history.has_passed(name):  # Its drain has stopped for such a pod.
                 left = replace(left, steps=left.steps - record.steps)
             has_failed = left.has_failed or missing is None or any(item.stuck_on for item in missing)
-            self.records[key] = replace(self.history.added_to(left, missing), has_failed=has_failed)
-        await self._store(client_pool, record)
+            self.records[name] = replace(self.history.added_to(left, missing), has_failed=has_failed)
+        await self._store(client_pool, name)
 
     async def look(self, client_pool: ClientPool, excused: Collection[str] = ()) -> list[Missing] | Unmet:
         """Observe all workloads, also those that had come back, but not those of the ``excused`` nodes."""
@@ -114,16 +110,16 @@ class WorkloadList:
             hint = "see `talosctl health`, and try again"
             return Unmet(describe_error(error), hint, "Kubernetes to list the workloads of the changed nodes")
         missing = []
-        for key, record in list(self.records.items()):
+        for name, record in list(self.records.items()):
             if record.machine and record.machine.name in excused:
                 continue
-            missing += (own := await self.observe(client_pool, key))
-            await (self.end(client_pool, record, own) if key in relapsed else self._store(client_pool, record))
+            missing += (own := await self.observe(client_pool, name))
+            await (self.end(client_pool, record, own) if name in relapsed else self._store(client_pool, name))
         return missing
 
-    async def observe(self, client_pool: ClientPool, key: Key, *, is_inherited: bool = False) -> list[Missing]:
+    async def observe(self, client_pool: ClientPool, name: str, *, is_inherited: bool = False) -> list[Missing]:
         """Observe one record, and remove the workloads that are back. An unanswered query has not passed."""
-        if not (record := self.records.get(key)):
+        if not (record := self.records.get(name)):
             return []
         try:
             api = await self.api(client_pool)
@@ -142,7 +138,7 @@ class WorkloadList:
             place = baseline.controller, changed.node.name if changed.node and baseline.is_per_node else ""
             known, _ = self.returned.get(place, (baseline, record))
             self.returned[place] = replace(baseline, ready=max(baseline.ready, known.ready)), record
-        self._remove(key, set(record.baselines) - {item.baseline for item in found})
+        self._remove(name, set(record.baselines) - {item.baseline for item in found})
         if others := [str(item.baseline.controller) for item in found[1:]]:
             seen += f"; also not back: {join_names(others, limit=2)}"
         since = -math.inf if is_inherited else time.monotonic()
@@ -182,19 +178,29 @@ class WorkloadList:
         """Return the client of an API server that is ready now. Raises NotReady."""
         return await ready_api(client_pool, self.control_planes, self.control_planes[-1], ONE_TRY)
 
-    def _remove(self, key: Key, baselines: Collection[Baseline]) -> None:
+    def _remove(self, name: str, baselines: Collection[Baseline]) -> None:
         """The record may have got other workloads while these were observed."""
-        record = self.records.pop(key, None)
+        record = self.records.pop(name, None)
         if record and (rest := tuple(baseline for baseline in record.baselines if baseline not in baselines)):
-            self.records[key] = replace(record, baselines=rest) if baselines else record
+            self.records[name] = replace(record, baselines=rest) if baselines else record
 
-    async def _store(self, client_pool: ClientPool, record: RecoveryRecord) -> None:
-        key = record.name, record.key
-        text = self.records[key].text if key in self.records else ""
-        if record.name not in self.changing and text != self._stored.get(key, ""):
-            with contextlib.suppress(*CLIENT_ERRORS):  # Then the annotation keeps workloads that are back.
-                await nodes.annotate(await self.api(client_pool), record.holder, {record.key: text or None})
-                self._stored[key] = text
+    async def _store(self, client_pool: ClientPool, name: str) -> None:
+        """A record that another process has written meanwhile stays, until `read` takes it over."""
+        record, known = self.records.get(name), self._stored.get(name, "")
+        text = record.text if record else ""
+        if name in self.changing or text == known:
+            return
+        is_foreign = False
+
+        def replace_own(stored: RecoveryRecord | None) -> RecoveryRecord | None:
+            nonlocal is_foreign
+            is_foreign = stored is not None and stored.text not in (known, text)
+            return stored if is_foreign else record
+
+        with contextlib.suppress(*CLIENT_ERRORS):  # Then the stored record keeps workloads that are back.
+            await store.update(await self.api(client_pool), name, replace_own)
+            if not is_foreign:
+                self._stored[name] = text
 
     def _find_stuck(self, pods: Sequence[Pod], since: float) -> frozenset[str]:
         def is_stuck(pod: Pod) -> bool:
@@ -203,7 +209,7 @@ class WorkloadList:
 
         return frozenset(pod["spec"]["nodeName"] for pod in pods if pod["spec"].get("nodeName") and is_stuck(pod))
 
-    async def _reopen_relapses(self, api: Client) -> set[Key]:
+    async def _reopen_relapses(self, api: Client) -> set[str]:
         """Count the workloads as missing that had come back and have lost pods since, and return their records."""
         down = self._find_down()
         # The pods that a node's drain has evicted can fail on the nodes before it.
@@ -240,7 +246,7 @@ class WorkloadList:
     ) -> tuple[ChangedNode, bool]:
         """Return the record's node, and whether it is off or blank."""
         if (machine := record.machine) is None:
-            return replace(NO_NODE, old_name=record.node_name), False
+            return ChangedNode.of(record, None), False
 
         async def containers() -> Sequence[Container]:
             return await (await client_pool.client(machine)).containers(timeout=_CONTAINERS_TIMEOUT)
@@ -250,9 +256,9 @@ class WorkloadList:
         except TalosError:
             name = None
         node = await nodes.node_at(api, machine.address, name or machine.name)
-        is_unverified = bool(node and UNVERIFIED in node.annotations) and not self.history.has_passed(machine.name)
+        changed = ChangedNode.of(record, node)
+        is_unverified = changed.is_unverified and not self.history.has_passed(machine.name)
         is_untouched = machine.name not in self.history.names
         (self.unverified.add if is_unverified and is_untouched else self.unverified.discard)(machine)
         is_off = is_untouched and name is None and not (node and node.is_reporting and not node.is_foreign)
-        failed_on = {step.node_name for step in record.steps if record.has_failed}
-        return ChangedNode(record.node_name, machine.name, node, containers, is_unverified, failed_on), is_off
+        return replace(changed, containers=containers, is_unverified=is_unverified), is_off

@@ -10,7 +10,7 @@ from talos_stacks.engine import backend, stack_state
 from talos_stacks.engine.cluster.unfinished import revert_removals
 from talos_stacks.engine.status import collect
 from talos_stacks.lifecycle.kubeadm_removal.machine import REMOVAL
-from talos_stacks.lifecycle.node.annotations import CORDON, WORKLOADS
+from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.topology import load
 from tests.cli.destroy.support import write_stack
 from tests.lifecycle.kubeadm_removal.fake_openstack import (
@@ -141,7 +141,7 @@ def test_stack_without_a_migration_has_nothing_to_undo(settings, memory):
 
 
 def workload_records(memory):
-    return [key for name in memory.kubernetes.nodes for key in memory.kubernetes.annotations(name) if WORKLOADS in key]
+    return list(memory.kubernetes.workload_records)
 
 
 @pytest.mark.parametrize("node", ["w1", "cp1"])
@@ -165,6 +165,6 @@ def test_record_of_the_workloads_stays_once_no_kubeadm_node_is_left(run, migrati
 def test_reset_names_the_record_that_it_cannot_remove(run, migration, memory):
     write_stack(migration.settings())
     memory.workloads.add("agent", "DaemonSet")
-    memory.after("Reset", lambda: memory.fail("annotate", HttpError(403)))
+    memory.after("Reset", lambda: memory.fail("patch configmaps/*", HttpError(403)))
     code, _, err = run("reset", "w1", "--yes")
-    assert code == 0 and "may still have an annotation with the workloads of w1" in err
+    assert code == 0 and "may still have a record of the workloads of w1" in err

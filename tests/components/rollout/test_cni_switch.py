@@ -6,7 +6,7 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.node.annotations import CNI_BOOT, CNI_SWITCH, WORKLOADS
+from talos_stacks.lifecycle.node.annotations import CNI_BOOT, CNI_SWITCH
 from talos_stacks.lifecycle.rollout.cni_switch import CniSwitch
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 from talos_stacks.topology import load
@@ -79,7 +79,8 @@ async def test_switch_its_repetition_and_reboots_in_parts_pass_while_the_applica
     await cluster.reboot("w2")
 
     assert cluster.memory.workloads.ready_on(cluster.web) == ["w1", "w2"]
-    assert cluster.annotated(CNI_SWITCH) == cluster.annotated(CNI_BOOT) == cluster.annotated(WORKLOADS) == []
+    assert cluster.annotated(CNI_SWITCH) == cluster.annotated(CNI_BOOT) == []
+    assert cluster.memory.kubernetes.workload_records == {}
 
 
 async def test_interrupted_switch_continues_although_the_control_planes_have_it(cluster):

@@ -7,7 +7,6 @@ import pulumi
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.workload.spec import SKIP
@@ -82,7 +81,7 @@ async def test_pods_of_a_full_cluster_return_after_the_uncordon(stack, path):
     stack.start_update(*patches, **options)
     await step(stack, "w1")
     assert memory.workloads.ready_on(shop) == ["w1", "w2"]
-    assert WORKLOADS not in memory.kubernetes.annotations("w1")
+    assert "w1" not in memory.kubernetes.workload_records
 
 
 async def test_single_node_reboots(stack):
@@ -178,7 +177,7 @@ async def test_earlier_damage_does_not_keep_an_update_from_its_retirement(stack)
     stack.node_settings["w1"] = {"retire": True}
     stack.start_update(NEEDS_REBOOT)
     await stack.rollout.workload.finish()
-    assert WORKLOADS in stack.memory.kubernetes.annotations("w2")
+    assert "w2" in stack.memory.kubernetes.workload_records
 
 
 async def test_damaged_node_does_not_wait_for_earlier_zones(stack):
@@ -277,7 +276,7 @@ async def test_failed_drain_leaves_no_record(stack):
     memory.kubernetes.protected.update(pod["metadata"]["name"] for pod in memory.workloads.pods_of(shop))
     stack.start_update(rollout={"drain": {"timeout": 2}})
     assert "drain timed out" in (await errors_of(reboot(stack, "w1")))[0]
-    assert WORKLOADS not in memory.kubernetes.annotations("w1")
+    assert "w1" not in memory.kubernetes.workload_records
 
 
 @pytest.mark.parametrize("setting", [{"enabled": False}, {"excludeNamespaces": ["default"]}, SKIP])

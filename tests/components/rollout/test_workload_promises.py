@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.node.annotations import UNVERIFIED, WORKLOADS
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.components.rollout.workload_updates import reboot, rolling_reboot, update
@@ -52,7 +52,7 @@ def rebooted(memory):
 
 
 def records(memory):
-    return [name for name in memory.kubernetes.nodes if WORKLOADS in memory.kubernetes.annotations(name)]
+    return sorted(memory.kubernetes.workload_records)
 
 
 @pytest.mark.parametrize("kind", ["DaemonSet", "Deployment", "Database"])
@@ -211,9 +211,9 @@ async def test_revert_reaches_every_changed_node_although_it_repairs_nothing(sta
 @pytest.mark.parametrize("keys", [(), ("steps", "hasHistory")], ids=["0.10", "0.11"])
 async def test_revert_goes_through_with_a_record_of_an_earlier_release(stack, keys):
     memory, db, names = await strand_single_pod(stack)
-    fields = json.loads(memory.kubernetes.annotations("w2")[WORKLOADS]) | {"controlPlane": False, "hasHistory": True}
+    fields = json.loads(memory.kubernetes.workload_records.pop("w2")) | {"controlPlane": False, "hasHistory": True}
     released = {key: fields[key] for key in ("name", "node", "machine", "controlPlane", "settings", "workloads", *keys)}
-    memory.kubernetes.annotations("w2")[WORKLOADS] = json.dumps(released)
+    memory.kubernetes.annotations("w2")["talos-stacks.dev/workloads"] = json.dumps(released)
     stack.start_update()
     assert await update(stack, stack.apply_config, *names) == ""
     assert (with_change(memory), len(memory.workloads.ready_on(db))) == ([], 1)

@@ -36,7 +36,7 @@ from talos_stacks.state.report import OpenRecord, ProgramReport
 from talos_stacks.state.update_records import BegunUpdate, ChangedNodes, Targets
 from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
-from tests.lifecycle.workload.workloads import REBOOT, add_shop, new_gate
+from tests.lifecycle.workload.workloads import add_shop, damage
 from tests.memory_cluster.errors import HttpError
 
 RECORD = OpenRecord("w1", Work.WORKLOADS, "the shop is missing", "revert the change")
@@ -65,7 +65,7 @@ async def due(memory, **settings):
 
 async def leave_every_record(memory):
     add_shop(memory)
-    await new_gate(memory).record(memory["w1"].ref, REBOOT)
+    await damage(memory)
     memory.kubernetes.cordon("w1", CORDON)
     memory.kubernetes.annotations("w1").update(
         {ANNOTATION: Marker(Phase.INSTALLED, "boot", "image").text, UNVERIFIED: "true", SOAK: "true"},
@@ -76,11 +76,50 @@ async def leave_every_record(memory):
 async def test_one_list_has_each_kind_of_record_with_its_cause_and_way_out(memory):
     await leave_every_record(memory)
     memory.calls.clear()
-    records = (await read(memory)).records
+    records = await due(memory, soak=60)
     assert sorted(record.kind for record in records) == sorted(OF_NODES)
     assert all(record.node == "w1" and record.cause and record.way_out for record in records)
     assert "shop" in next(record.cause for record in records if record.kind is Work.WORKLOADS)
     assert [str(call) for call in memory.calls if "nodes" in str(call)] == ["list nodes"]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        pytest.param(lambda workloads, shop: workloads.delete(shop), id="deleted"),
+        pytest.param(lambda workloads, shop: workloads.update(shop, replicas=0), id="scaled to zero"),
+        pytest.param(lambda workloads, _: workloads.broken.clear(), id="recovered"),
+    ],
+)
+async def test_workload_is_reported_only_while_it_lacks_pods(memory, change):
+    shop = add_shop(memory)
+    await damage(memory)
+    assert [record.kind for record in await due(memory)] == [Work.WORKLOADS]
+    change(memory.workloads, shop)
+    changes = list(memory.changes)
+    assert (await due(memory), memory.changes) == ([], changes)
+
+
+async def test_workload_in_an_excluded_namespace_is_not_reported(memory):
+    add_shop(memory)
+    await damage(memory)
+    assert await due(memory, workloadCheck={"excludeNamespaces": ["default"]}) == []
+
+
+async def test_workload_that_cannot_be_observed_is_reported(memory):
+    add_shop(memory)
+    await damage(memory)
+    memory.workloads.broken.clear()
+    memory.fail("get deployments/shop", HttpError(403))
+    assert [record.kind for record in await due(memory)] == [Work.WORKLOADS]
+
+
+async def test_report_reads_the_annotation_of_an_earlier_release_and_leaves_it(memory):
+    add_shop(memory)
+    await damage(memory)
+    memory.kubernetes.annotations("w1")["talos-stacks.dev/workloads"] = memory.kubernetes.workload_records.pop("w1")
+    changes = list(memory.changes)
+    assert ([record.kind for record in await due(memory)], memory.changes) == ([Work.WORKLOADS], changes)
 
 
 async def test_cordon_of_a_user_and_an_expired_command_are_no_records(memory):

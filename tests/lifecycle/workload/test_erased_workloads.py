@@ -8,7 +8,6 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from tests.lifecycle.node.outages import raise_alarm, refusal, run
 from tests.lifecycle.workload.workloads import add_shop, damage, join_again, new_gate
 
@@ -16,8 +15,7 @@ RETIRING = {"retiring": ("w1", "w2")}
 
 
 def records(memory):
-    annotations = (memory.kubernetes.annotations(name) for name in memory.kubernetes.nodes)
-    return [key for keys in annotations for key in keys if key.startswith(WORKLOADS)]
+    return list(memory.kubernetes.workload_records)
 
 
 async def test_retirement_stops_after_the_first_node_and_so_does_its_repetition(memory):

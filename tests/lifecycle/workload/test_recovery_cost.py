@@ -71,7 +71,7 @@ async def test_one_node_costs_the_same_in_any_cluster(memory, pods):
     finally:
         tracemalloc.stop()
     print(f"{pods} pods: {len(memory.calls)} requests, {cluster.served_pods} pods read, {peak / 1e6:.1f} MB")  # noqa: T201
-    assert len(memory.calls) <= 240
+    assert len(memory.calls) <= 245
     assert cluster.served_pods == 2 * 100 + 2 * 55 * _SMALL
     assert peak < 10e6
 

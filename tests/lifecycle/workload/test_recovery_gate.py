@@ -8,7 +8,7 @@ import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
+from talos_stacks.lifecycle.workload import store
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.lifecycle.workload.spec import SKIP, HealthChecks, WorkloadCheck
 from tests.lifecycle.node.outages import raise_alarm
@@ -348,7 +348,7 @@ async def test_killed_wait_blocks_the_next_node_until_the_user_removes_the_recor
     await damage(memory)
     with pytest.raises(NotReady, match=r"w2 was not changed.*revert the last change of w1"):
         await new_gates(memory).wait_for_turn(memory["w2"].ref, REBOOT)
-    del memory.kubernetes.annotations("w1")[WORKLOADS]
+    del memory.kubernetes.workload_records["w1"]
     assert not await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
 
 
@@ -358,7 +358,7 @@ async def test_record_is_removed_once_the_workloads_are_back(memory):
     assert await new_gate(memory).find_repair_order() == ({"w1"}, set())
     memory.workloads.broken.clear()
     assert await new_gate(memory).find_repair_order() == (set(), set())
-    assert WORKLOADS not in memory.kubernetes.annotations("w1")
+    assert "w1" not in memory.kubernetes.workload_records
 
 
 async def test_change_that_does_not_repair_the_damaged_node_keeps_its_record(memory):
@@ -412,24 +412,24 @@ async def test_damage_of_a_node_that_is_not_named_stays_on_the_list(memory):
     add_shop(memory)
     await damage(memory)
     await new_gate(memory).finish((), memory.machines)
-    assert WORKLOADS in memory.kubernetes.annotations("w1")
+    assert "w1" in memory.kubernetes.workload_records
 
 
-@pytest.mark.parametrize("text", ["", "true", "[]", '{"workloads": [[1]]}', '{"workloads": 3}'])
-async def test_invalid_annotation_is_ignored(memory, text):
-    memory.kubernetes.annotations("w1")[WORKLOADS] = text
+@pytest.mark.parametrize("text", ["", "true", "[]", '{"workloads": [[1]]}', '{"workloads": 3}', "zlib:AAAA"])
+async def test_invalid_record_is_ignored(memory, text):
+    memory.kubernetes.workload_records["w1"] = text
     assert await new_gate(memory).find_repair_order() == (set(), set())
 
 
-async def test_annotation_stays_small_and_has_the_workloads_that_failed(memory):
+async def test_record_stays_small_and_has_the_workloads_that_failed(memory):
     for number in range(250):
         name = f"{number:03}".ljust(253, "x")
         pod = memory.kubernetes.add_pod(name, "w1", "Node", namespace="n" * 63)
         pod["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     await failure(memory, lambda _: pod["status"].pop("conditions"))
-    first, *_ = (patch["metadata"]["annotations"][WORKLOADS] for patch in memory.requests("annotate w1"))
-    assert len(first) < 25_000
-    assert [entry[2] for entry in json.loads(memory.kubernetes.annotations("w1")[WORKLOADS])["workloads"]] == [name]
+    (created,) = memory.requests(f"create configmaps/{store.NAME}")
+    assert len(store._decode(created["data"]["w1"]).text) < 25_000
+    assert [entry[2] for entry in json.loads(memory.kubernetes.workload_records["w1"])["workloads"]] == [name]
 
 
 def test_provider_input_has_the_check_only_if_the_stack_sets_it():

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
-from talos_stacks.lifecycle.node.annotations import UNVERIFIED, WORKLOADS
+from talos_stacks.lifecycle.node.annotations import UNVERIFIED
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.lifecycle.workload.spec import WorkloadCheck
@@ -23,7 +23,7 @@ def memory(empty_memory):
 
 
 def stored(memory, name):
-    return json.loads(memory.kubernetes.annotations(name)[WORKLOADS])
+    return json.loads(memory.kubernetes.workload_records[name])
 
 
 def required(memory, name):
@@ -132,9 +132,9 @@ async def test_change_while_a_workload_is_scaled_down_does_not_lower_what_it_nee
 
 
 @pytest.mark.parametrize(
-    ("replicas", "has_failed", "is_open"), [(0, True, True), (6, True, True), (0, False, False), (6, False, False)]
+    ("replicas", "has_failed", "is_open"), [(0, True, False), (6, True, True), (0, False, False), (6, False, False)]
 )
-async def test_scaling_is_no_repair_of_a_workload_that_has_failed(memory, replicas, has_failed, is_open):
+async def test_scaling_up_is_no_repair_of_a_workload_that_has_failed(memory, replicas, has_failed, is_open):
     shop = memory.workloads.add("shop", replicas=3, one_per_node=False)
     gate = new_gate(memory)
     await gate.record(memory["w1"].ref, REBOOT)
@@ -147,6 +147,19 @@ async def test_scaling_is_no_repair_of_a_workload_that_has_failed(memory, replic
     crash_on(memory)
     memory.workloads.update(shop, replicas=3)
     assert not await new_gate(memory).must_wait(memory["w2"].ref, REBOOT)
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "Database"])
+async def test_failed_workload_that_is_scaled_to_zero_has_no_entry(memory, kind):
+    shop = memory.workloads.add("shop", kind, replicas=3)
+    gate = new_gate(memory)
+    await gate.record(memory["w1"].ref, REBOOT)
+    crash_on(memory, "w1")
+    with pytest.raises(NotReady):
+        await gate.wait(memory["w1"].ref)
+    memory.workloads.update(shop, replicas=0)
+    await new_gate(memory).finish()
+    assert memory.kubernetes.workload_records == {}
 
 
 async def test_error_names_the_earlier_node_on_which_the_pod_fails(memory):
@@ -171,7 +184,7 @@ async def test_record_that_requires_fewer_pods_does_not_hide_a_relapse(memory):
     assert await gate.must_wait(memory["w3"].ref, REBOOT)
 
 
-async def test_annotation_keeps_the_earlier_loss_and_the_other_workloads_during_a_second_change(memory):
+async def test_record_keeps_the_earlier_loss_and_the_other_workloads_during_a_second_change(memory):
     memory.workloads.add("shop", replicas=3)
     memory.workloads.add("agent", "DaemonSet")
     first = new_gate(memory)
@@ -190,7 +203,7 @@ async def test_node_of_the_failed_batch_that_has_its_pods_back_is_healthy(memory
     crash_on(memory, "w1")
     if is_released_record:  # It does not say how many pods the node had.
         fields = {key: value for key, value in stored(memory, "w2").items() if key != "onNode"}
-        memory.kubernetes.annotations("w2")[WORKLOADS] = json.dumps(fields)
+        memory.kubernetes.workload_records["w2"] = json.dumps(fields)
     assert await new_gate(memory).must_wait(memory["w2"].ref, REBOOT) is not is_released_record
 
 

@@ -6,7 +6,6 @@ import pytest
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.clients.talos.models import Stage
-from talos_stacks.lifecycle.node.annotations import WORKLOADS
 from talos_stacks.lifecycle.node.node_gates import NodeGates
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.lifecycle.workload.spec import WorkloadCheck
@@ -48,7 +47,7 @@ async def change(memory, *effects, **check):
     for effect in effects:
         effect(memory)
     await gate.wait(memory["w1"].ref)
-    assert WORKLOADS not in memory.kubernetes.annotations("w1")
+    assert "w1" not in memory.kubernetes.workload_records
     return memory.clock.now - start
 
 
