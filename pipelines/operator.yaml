@@ -53,6 +53,7 @@ spec:
             - name: pulumi
               env:
                 - *home
+                - { name: CI, value: "true" } # the pod's files are lost, so etcd snapshots need a bucket in backup.to
                 - { name: PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION, value: "true" }
                 # The operator always runs `pulumi install`, which would add the newest pip, setuptools and wheel
                 # without hashes. With these variables, pip installs and builds nothing.

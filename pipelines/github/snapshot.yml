@@ -1,4 +1,4 @@
-# Every six hours: save an encrypted etcd snapshot of each stack that has `backup`.
+# Every six hours: save an encrypted etcd snapshot of each cluster, unless it has `backup: false`.
 # In a public repository, GitHub disables this schedule after 60 days without activity.
 name: snapshot
 on:

@@ -39,6 +39,13 @@ async def test_snapshot_is_encrypted_and_saved_to_the_backup_location(commands: 
         assert b"nobody may read" in b"".join([piece async for piece in encrypted.chunks()])
 
 
+async def test_snapshot_in_a_pod_needs_a_location_that_lasts(commands, monkeypatch):
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.96.0.1")
+    code, _, err = await commands.run("etcd", "snapshot")
+    assert code == 1 and "s3://BUCKET" in err and not (commands.folder / "backups").exists()
+    assert (await commands.run("etcd", "snapshot", "--out", str(commands.folder / "artifact.db.age")))[0] == 0
+
+
 @pytest.mark.parametrize(
     ("role", "command"), [("os:etcd:backup", "snapshot"), ("os:reader", "status"), ("os:operator", "defragment")]
 )

@@ -37,12 +37,16 @@ def test_only_a_failed_preview_fails_the_plan_job(code: int, expected: int, tmp_
     assert run_script(tmp_path, f"exit {code}", "plan", "--all")[:2] == (expected, ["preview --all --plans ."])
 
 
-@pytest.mark.parametrize(("folder", "expected"), [("s3://bucket", 0), ("/srv/backups", 0), ("backups", 1)])
-def test_snapshot_must_outlast_the_job(folder: str, expected: int, tmp_path: Path) -> None:
-    behavior = f"""case "$1" in stacks) echo east ;; *) echo '"where": "{folder}/east.db.age"' ;; esac"""
-    code, calls, err = run_script(tmp_path, behavior, "snapshot", "--all")
-    assert calls == ["stacks --with-backup", "etcd snapshot --stack east --output json"]
-    assert (code, "will be lost" in err) == (expected, bool(expected))
+@pytest.mark.parametrize("code", [0, 1])
+def test_snapshot_is_taken_as_in_ci_and_decides_the_result(code: int, tmp_path: Path) -> None:
+    behavior = f'case "$1" in stacks) echo east ;; *) echo "CI=$CI" >&2; exit {code} ;; esac'
+    calls = ["stacks --with-backup", "etcd snapshot --stack east --output json"]
+    assert run_script(tmp_path, behavior, "snapshot", "--all") == (code, calls, "CI=true\n")
+
+
+def test_snapshot_job_without_any_stack_fails(tmp_path: Path) -> None:
+    code, _, err = run_script(tmp_path, "true", "snapshot", "--all")
+    assert code == 1 and "has done nothing" in err
 
 
 def test_named_stack_without_backup_gets_no_snapshot(tmp_path: Path) -> None:
@@ -96,6 +100,5 @@ def test_one_stack_of_an_organization_gets_a_plan(job: str, command: str, tmp_pa
 
 def test_named_stack_of_an_organization_gets_its_snapshot(tmp_path: Path) -> None:
     (tmp_path / "Pulumi.east.yaml").touch()
-    behavior = """case "$1" in stacks) echo east ;; *) echo '"where": "/srv/east.db.age"' ;; esac"""
-    code, calls, _ = run_script(tmp_path, behavior, "snapshot", "acme/east")
+    code, calls, _ = run_script(tmp_path, "echo east", "snapshot", "acme/east")
     assert (code, calls) == (0, ["stacks --with-backup", "etcd snapshot --stack acme/east --output json"])

@@ -110,6 +110,7 @@ def test_operator_installs_in_a_container_without_secrets_and_nothing_in_the_oth
     assert install["env"] == [{"name": "PULUMI_HOME", "value": "/share/pulumi"}]
     assert {variable["name"]: variable["value"] for variable in pulumi["env"]} == {
         "PULUMI_HOME": "/share/pulumi",
+        "CI": "true",
         "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
         "PIP_DRY_RUN": "true",
         "PIP_ONLY_BINARY": ":all:",

@@ -14,6 +14,7 @@ from talos_stacks.cli.options import Options, resolve_project, selected_stack_na
 from talos_stacks.cli.output.reports import print_checks
 from talos_stacks.core.console.hints import address_hints_to
 from talos_stacks.core.console.terminal import colorize, print_json, print_lines, warn
+from talos_stacks.core.environment import job_variable
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.checks import (
     StackResult,
@@ -24,6 +25,7 @@ from talos_stacks.engine.workspace.checks import (
     shared_findings,
     unguarded_workflows,
 )
+from talos_stacks.engine.workspace.lasting_storage import check_lasting_storage
 from talos_stacks.findings import Finding, format_path, join_names, plural
 from talos_stacks.machineconfig.checks import CHECKS, finding_key
 from talos_stacks.project import ignored_stack_files, revisions
@@ -45,7 +47,8 @@ The command checks:
 Without --stack, it also reports patches for stacks, nodes and zones that do not exist. It then warns about
 patches that are empty for every node, and about addresses, VMs and other things that two stacks share.
 It also warns about a misnamed stack file, such as Pulumi.NAME.yml, and about a GitHub workflow that
-applies plans without checking their approval.
+applies plans without checking their approval. In a CI job, it warns about a cluster without a bucket for
+its etcd snapshots.
 Warnings go to stderr and do not affect the exit code.
 
 Some findings stop only an update that introduces them. This command does not read the state, so it
@@ -137,6 +140,10 @@ def _read_and_check(name: str, folder: Path, revision: Callable[[], Path], optio
         )
     except StackFileError as error:
         return StackResult(name, error.findings)
+    if result.plan and job_variable():
+        result = replace(
+            result, warnings=(*result.warnings, *check_lasting_storage(name, result.plan.topology, folder))
+        )
     for warning in result.warnings:
         located = file.locate(warning)
         is_inherited = located.location.file != file.path.name

@@ -24,7 +24,7 @@ exit codes:
 
 
 @command("stacks", help=_ABOUT, epilog=_EPILOG)
-@click.option("--with-backup", is_flag=True, help="list only the clusters that have `backup`")
+@click.option("--with-backup", is_flag=True, help="leave out foundations, and clusters with `backup: false`")
 @output_option()
 def run(options: Options, with_backup: bool) -> int:
     order = StackOrder.read(resolve_project(options))
@@ -44,9 +44,8 @@ def run(options: Options, with_backup: bool) -> int:
 
 
 def _entry(order: StackOrder, name: str) -> dict[str, Any]:
-    topology = order.stacks[name].topology
     return {
         "stack": name,
         "after": [{"stack": other, "soak": soak} for other, soak in order.predecessors(name).items()],
-        "backup": bool(topology and topology.backup),
+        "backup": order.stacks[name].takes_snapshots,
     }

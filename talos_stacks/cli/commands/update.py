@@ -12,6 +12,7 @@ from talos_stacks.core.console.terminal import colorize, print_progress, print_r
 from talos_stacks.engine.project_update.impact import UpdateImpact
 from talos_stacks.engine.project_update.plan import UpdatePlan, apply_update, plan_update
 from talos_stacks.engine.workspace.checks import unguarded_workflows
+from talos_stacks.engine.workspace.lasting_storage import describe_missing_buckets
 from talos_stacks.findings import plural
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
@@ -61,6 +62,8 @@ def run(options: Options, dry_run: bool, ci: str | None, renovate: bool) -> int:
         )
         if ci:
             print_result(next_step_for(ci))
+            for line in describe_missing_buckets(folder):
+                warn(line)
     return _CONFLICT if plan.conflicts else 0
 
 

@@ -39,13 +39,17 @@ class ProjectStack:
     name: str
     topology: Topology | None = field(default=None, repr=False)
     error: str = ""
+    is_in_program: bool = False
+    """Whether only the user's program knows the cluster, so that there is no ``topology`` either."""
 
     @classmethod
     def read(cls, name: str, folder: Path) -> "ProjectStack":
         try:
             file = read(name, folder)
             read_foundation(file)
-            return cls(name, load(file.cluster, stack=name) if file.has_cluster else None)
+            if not file.has_cluster:
+                return cls(name, is_in_program="foundation" not in file.config)
+            return cls(name, load(file.cluster, stack=name))
         except TopologyError as error:
             return cls(name, error=file.format_findings(error.findings))
         except (CliError, FindingsError) as error:
@@ -61,6 +65,11 @@ class ProjectStack:
         """The other stack that has this cluster's foundation."""
         name = self.topology.platform.foundation_stack if self.topology else None
         return None if name == self.name else name
+
+    @property
+    def takes_snapshots(self) -> bool:
+        """Whether this is a cluster whose file does not have ``backup: false``."""
+        return self.topology.backup is not False if self.topology else self.is_in_program
 
     @property
     def is_lab_example(self) -> bool:

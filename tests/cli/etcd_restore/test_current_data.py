@@ -52,6 +52,13 @@ def test_stack_without_backup_encrypts_the_data_to_its_own_key(project, default_
     assert saved_data("backups") == project.current_data
 
 
+def test_folder_of_a_job_does_not_count_as_saved(project, monkeypatch, default_snapshots):
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.96.0.1")
+    monkeypatch.setattr("sys.stdin", Mock(Keyboard, readline=Mock(side_effect=["memory\n", "no\n"])))
+    project.rejection("--discard-current")
+    assert not list(Path().glob("**/*-before-restore-*"))
+
+
 def test_data_that_cannot_be_saved_is_erased_only_after_a_second_confirmation(
     project, memory, monkeypatch, default_snapshots
 ):

@@ -13,7 +13,7 @@ def test_stacks_follow_their_predecessors_and_inherit_their_soaks(run, checkout)
     write_stacks(checkout, a=["b"], b=[{"stack": "c", "soak": 60}], c=[], d=[])
     assert run("stacks") == (0, "c\nd\nb\na\n", "")
     last = json.loads(run("stacks", "--output", "json")[1])["stacks"][-1]
-    assert last == {"stack": "a", "after": [{"stack": "c", "soak": 60}, {"stack": "b", "soak": 0}], "backup": False}
+    assert last == {"stack": "a", "after": [{"stack": "c", "soak": 60}, {"stack": "b", "soak": 0}], "backup": True}
 
 
 def test_foundation_precedes_its_cluster(run, checkout):

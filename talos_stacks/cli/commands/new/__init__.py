@@ -30,6 +30,7 @@ from talos_stacks.core.console.terminal import print_progress, print_result, war
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.project_update.release_files import write_project
 from talos_stacks.engine.workspace.editing import write_stack_files
+from talos_stacks.engine.workspace.lasting_storage import describe_missing_buckets
 from talos_stacks.findings import did_you_mean, join_names
 from talos_stacks.machineconfig import Plan, PlanError, make_plan
 from talos_stacks.migration import yaml_writer
@@ -151,8 +152,14 @@ def _create(options: NewOptions, folder: Path) -> int:
         warn(warning)
     print_result("\n".join(_next_steps(folder, name, plan.topology)))
     if options.ci:
-        print_result(next_step_for(options.ci))
+        _print_pipeline_steps(options.ci, folder)
     return 2 if result.problems else 0
+
+
+def _print_pipeline_steps(ci: str, folder: Path) -> None:
+    print_result(next_step_for(ci))
+    for line in describe_missing_buckets(folder):
+        warn(line)
 
 
 def _collect_answers(options: NewOptions, folder: Path, discovery: Discovery) -> tuple[Answers, Completion, Plan]:
