@@ -491,6 +491,15 @@ Data:
       - components/test_composition.py::test_composition_that_would_lose_a_guard_is_rejected
     later:
       - e2e/test_composed_cluster.py::test_copy_of_cluster_is_deployed_upgraded_and_shrunk_behind_the_gates
+  - text: A program's own machine is replaced or deleted only if the update names its node.
+    every_run:
+      - components/test_own_machines.py::test_change_replaces_no_machine_that_is_not_named
+      - components/test_own_machines.py::test_missing_entry_is_rejected_before_any_machine_is_registered
+      - components/test_own_machines.py::test_new_boot_image_changes_only_machines_that_have_not_joined
+      - components/test_own_machines.py::test_unfinished_replacement_continues_only_if_it_is_named_again
+      - e2e/test_own_machines.py::test_control_plane_machine_is_replaced_and_worker_is_removed
+    later:
+      - e2e/test_own_machines.py::test_revert_of_a_failed_replacement_erases_nothing
   - text: A program's own machine is deleted only after its node has left the cluster.
     every_run:
       - e2e/test_own_machines.py::test_control_plane_machine_is_replaced_and_worker_is_removed

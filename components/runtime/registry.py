@@ -1,6 +1,5 @@
 """Track what a Pulumi program has done so far: declared a cluster, a foundation or machines, and taken a snapshot."""
 
-import asyncio
 import inspect
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
@@ -13,6 +12,7 @@ from pulumi.runtime import settings
 
 from talos_stacks.topology.unknown_values import UnknownValues
 
+from .held_registration import HeldRegistration
 from .instructions import Instructions
 from .sdk import wait_for_hooks, when_program_returns
 
@@ -29,16 +29,13 @@ Handler = Callable[[Any], Awaitable[object] | None]
 class HeldMachine:
     """A resource with `machine_options`."""
 
-    props: pulumi.Inputs = field(repr=False)
     opts: pulumi.ResourceOptions
-    released: asyncio.Future[list[pulumi.Resource]] = field(default_factory=asyncio.Future)
+    registration: HeldRegistration
 
     @property
     def is_deleted_first(self) -> bool:
+        """Whether the program asks for that. The cluster decides when it releases the machine."""
         return bool(self.opts.delete_before_replace)
-
-    def release(self) -> None:
-        self.released.set_result([])
 
 
 class HeldMachines:
@@ -46,8 +43,8 @@ class HeldMachines:
 
     def __init__(self) -> None:
         self.machines: dict[pulumi.Resource, HeldMachine] = {}
-        self.handlers: dict[tuple[str, str], dict[str, Handler]] = {}
-        """What each kind of hook does, by the type and the name of a resource."""
+        self.handlers: dict[str, dict[str, Handler]] = {}
+        """What each kind of hook does, by the URN of a resource."""
         self.has_changed = False
         """Whether this update has begun to create or update one of them."""
         in_preview = pulumi.ResourceHookOptions(on_dry_run=True)
@@ -63,7 +60,7 @@ class HeldMachines:
 
     def _handler(self, kind: str) -> Callable[[Any], Any]:
         async def handle(args: Any) -> bool:
-            handler = self.handlers.get((args.type, args.name), {}).get(kind)
+            handler = self.handlers.get(args.urn, {}).get(kind)
             if handler and inspect.isawaitable(result := handler(args)):
                 await result
             self.has_changed = not pulumi.runtime.is_dry_run()
@@ -76,8 +73,7 @@ class HeldMachines:
         wait_for_hooks(self.hooks)  # The first error ends the run.
         unused = pulumi.RunError(f"a resource has machine_options(), but the program creates no Cluster ({MANUAL})")
         for machine in self.machines.values():
-            if not machine.released.done():
-                machine.released.set_exception(error if isinstance(error, Exception) else unused)
+            machine.registration.fail(error if isinstance(error, Exception) else unused)
 
 
 @dataclass(frozen=True)
@@ -97,6 +93,8 @@ class ProgramRegistry:
     """The settings of the foundation, and its network."""
     machines: HeldMachines | None = None
     """The resources with ``machine_options``."""
+    boot_urls: set[str] = field(default_factory=set)
+    """The URLs that ``BootImages.url`` has returned."""
     unknown: UnknownValues = field(default_factory=UnknownValues)
     """The values of the cluster's topology that this preview does not know."""
     has_snapshot: bool = False
@@ -133,22 +131,22 @@ def current_program() -> ProgramRegistry:
 def machine_options(opts: pulumi.ResourceOptions | None = None) -> pulumi.ResourceOptions:
     """Return ``opts`` with what the resource of a node's ``machine`` needs. Create it before the cluster.
 
-    Pulumi then changes the machine only when the cluster lets it. A replacement creates the new machine first, unless
-    ``opts`` has ``delete_before_replace=True``.
+    Pulumi then changes the machine only when the cluster lets it, and replaces it only if you name its node. A
+    replacement creates the new machine first, unless ``opts`` has ``delete_before_replace=True``. The cluster rejects a
+    resource with these options that is no node's ``machine``.
     """
     return pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(transformations=[_hold]))
 
 
 def _hold(args: pulumi.ResourceTransformationArgs) -> pulumi.ResourceTransformationResult | None:
-    program = current_program()
-    # The children of a machine inherit this transformation.
-    if _hold not in (args.opts.transformations or ()) or program.cluster_name:
+    if _hold not in (args.opts.transformations or ()):  # The children of a machine inherit this transformation.
         return None
+    program = current_program()
+    if program.cluster_name:
+        raise pulumi.RunError(
+            f"{args.type_} {args.name}: has machine_options(), but is created after the cluster; create it first, and"
+            f" give it to its node as `machine` ({MANUAL})"
+        )
     held = program.machines = program.machines or HeldMachines()
-    machine = held.machines[args.resource] = HeldMachine(args.props, args.opts)
-    own = pulumi.ResourceOptions(
-        depends_on=pulumi.Output.from_input(machine.released),
-        hooks=held.hooks,
-        delete_before_replace=machine.is_deleted_first,  # This overrides the provider's choice.
-    )
-    return pulumi.ResourceTransformationResult(args.props, args.opts.merge(own))
+    held.machines[args.resource] = HeldMachine(args.opts, HeldRegistration(args.resource))
+    return pulumi.ResourceTransformationResult(args.props, args.opts.merge(pulumi.ResourceOptions(hooks=held.hooks)))

@@ -147,14 +147,6 @@ async def resolve_depends_on(opts: pulumi.ResourceOptions) -> set[pulumi.Resourc
     return await _depends_on._resolve_depends_on(opts._depends_on_list())
 
 
-async def wait_for_dependencies(props: pulumi.Inputs, opts: pulumi.ResourceOptions) -> None:
-    """Wait for all that the SDK waits for before it registers a resource with these inputs and options."""
-    await pulumi.Output.from_input(props).future()
-    await resolve_depends_on(opts)
-    if opts.parent:
-        await opts.parent.urn.future()
-
-
 def parallel_steps() -> int:
     """Return how many steps Pulumi runs at once, which is its ``--parallel``, or 0 if that is unknown."""
     return max(settings.SETTINGS.parallel or 0, 0)

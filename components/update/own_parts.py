@@ -1,11 +1,15 @@
 """Check the parts that a program has created itself, and let Pulumi take the steps of its own machines first.
 
-A replacement usually creates the new machine here. The rollout then removes the old node and joins the new one, and
-Pulumi deletes the old machine last. A machine that is deleted first takes its Membership with it, which drains it.
+The machine of a node that has joined is replaced only if the update names that node. Any other replacement is made to
+create first, so it begins with a ``before_create`` hook. That hook stops it before Pulumi creates the new machine and
+marks the old one for deletion (``CreateStep.Apply`` in pkg/resource/deploy/step.go).
+
+A named replacement usually creates the new machine here. The rollout then removes the old node and joins the new one,
+and Pulumi deletes the old machine last. A machine that is deleted first takes its Membership with it, which drains it.
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import cached_property, partial
@@ -18,14 +22,15 @@ from talos_stacks.clients.talos import NotReady
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.trees import walk
-from talos_stacks.engine.invocation import is_partial_update
-from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.engine.invocation import is_partial_update, is_replacement_requested, is_targeted, replace_targets
+from talos_stacks.findings import NOTHING, Finding, format_path, join_names
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN, has_lost_machine
 from talos_stacks.lifecycle.rollout.health import HEAD_START
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
-from talos_stacks.state import StateIndex, reveal, urn_name, urn_type
+from talos_stacks.state import StateResource, reveal, urn_name
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.machine_changes import DEFAULTS
+from talos_stacks.state.own_program import machine_owners
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.state.resource import MACHINE
 from talos_stacks.topology import Node, Topology
@@ -36,9 +41,9 @@ from ..inputs.substitutes import as_list
 from ..inputs.topology import GivenTopology
 from ..machine_secrets import MachineSecrets
 from ..nodes.hooks import Rejections
-from ..runtime.messages import as_run_error, log_note
-from ..runtime.registry import MANUAL, Handler, HeldMachine, HeldMachines
-from ..runtime.sdk import wait_for_dependencies
+from ..runtime.held_registration import Request
+from ..runtime.messages import ERASURE_MANUAL, as_run_error, log_note, name_list, replacement_hint
+from ..runtime.registry import MANUAL, HeldMachine, HeldMachines, current_program
 
 if TYPE_CHECKING:
     from ..rollout.located_nodes import MachineUpdates
@@ -81,31 +86,31 @@ def _check_images(plan: RenderedStack, images: BootImages) -> Iterator[str]:
         yield f"BootImages: lack the topology's image {join_names(sorted(lacking))}; {fix}"
 
 
-def check_machines(given: GivenTopology, held: HeldMachines | None, topology: Topology, state: StateIndex) -> None:
-    """Raise ``pulumi.RunError`` unless the cluster can gate every change of its nodes' machines."""
-    owners, errors = _owners(state), []
-    owned = set(owners.values())
-    for node in (*topology.nodes, *topology.retiring):
+def check_machines(
+    given: GivenTopology, held: HeldMachines | None, topology: Topology, deployed: DeployedState
+) -> None:
+    """Raise ``pulumi.RunError`` unless the cluster can gate every change of the program's machines."""
+    nodes = (*topology.nodes, *topology.retiring)
+    errors: list[Finding | str] = []
+    for name in sorted((deployed.own_machines & deployed.nodes.keys()) - {node.name for node in nodes}):
+        message = f"{name} is missing, but is a node of this cluster, and Pulumi would delete its machine"
+        hint = f'restore its entry; to erase it, add `"retire": True` there and run `up` ({MANUAL}#remove-a-node)'
+        errors.append(Finding.at(("nodes",), NOTHING, message, hint))
+    for node in nodes:
         resource, path = given.machines.get(node.name), (*topology.place_of(node), "machine")
-        if resource is None and node.name in owned and not node.retire:
+        if resource is None and node.name in deployed.own_machines and not node.retire:
             message = f"is missing, so Pulumi could delete the machine of {node.name} without a drain"
-            errors.append(Finding.at(path, NOTHING, message, "restore it, or remove the node's whole entry"))
-        elif resource and (owner := owners.get(_key(resource), node.name)) != node.name:
-            hint = f"give it back to {owner}, and give {node.name} a machine of its own ({MANUAL})"
-            errors.append(Finding.at(path, resource.pulumi_resource_name, f"is the machine that runs {owner}", hint))
+            errors.append(Finding.at(path, NOTHING, message, f"restore it ({MANUAL})"))
         elif resource and (problem := _find_problem(resource, given, held, topology)):
             errors.append(Finding.at(path, resource.pulumi_resource_name, problem[0], f"{problem[1]} ({MANUAL})"))
+    errors += (
+        f"{unused.pulumi_resource_type} {unused.pulumi_resource_name}: has machine_options(), but is no node's machine,"
+        f" so it could be changed without a drain; give it to its node as `machine`, or remove it ({MANUAL})"
+        for unused in (held.machines if held else ())
+        if unused not in given.machines.values()
+    )
     if errors:
         raise validation_error(errors)
-
-
-def _key(resource: pulumi.Resource) -> tuple[str, str]:
-    return resource.pulumi_resource_type, resource.pulumi_resource_name
-
-
-def _owners(state: StateIndex) -> dict[tuple[str, str], str]:
-    urns = {item.input(MACHINE_URN): name for name, item in state.recorded(tokens.MEMBERSHIP).items()}
-    return {(urn_type(urn), urn_name(urn)): name for urn, name in urns.items() if urn}
 
 
 def _find_problem(
@@ -123,39 +128,29 @@ def _find_problem(
     return None
 
 
-def with_departed(
-    values: Mapping[str, Any], stored: Mapping[str, Any] | None, state: DeployedState
-) -> Mapping[str, Any]:
-    """Return a topology with a retiring entry for each node that the program has dropped together with its machine."""
-    if not (state.own_machines and stored):
-        return values
-    dropped = state.own_machines - {entry.get("name") for entry in values["nodes"]}
-    entries = [{**entry, "retire": True, "hold": False} for entry in stored["nodes"] if entry.get("name") in dropped]
-    for entry in entries:  # An unfinished replacement has stored the address of a machine that never joined.
-        if (address := state.locations[entry["name"]]) not in as_list(entry["address"]):
-            entry["address"] = address
-    if not entries:
-        return values
-    # The program may have dropped what only those nodes used.
-    sections = {key: {**stored[key], **values.get(key, {})} for key in ("images", "roles", "zones") if key in stored}
-    return {**values, **sections, "nodes": [*values["nodes"], *entries]}
-
-
 class MachineSteps:
     """Releases the held machines. ``topology`` may have substitutes, so the gates use the addresses in the state."""
 
-    def __init__(
-        self, given: GivenTopology, held: HeldMachines, topology: Topology, deployed: DeployedState, state: StateIndex
-    ) -> None:
+    def __init__(self, given: GivenTopology, held: HeldMachines, topology: Topology, deployed: DeployedState) -> None:
         self._given, self._held, self._topology, self._deployed = given, held, topology, deployed
-        self._memberships, self._owners = state.recorded(tokens.MEMBERSHIP), _owners(state)
-        nodes = (*topology.nodes, *topology.retiring)
-        self._members = [node for node in nodes if node.name in given.machines and node.name in self._memberships]
+        self._memberships = deployed.resources.recorded(tokens.MEMBERSHIP)
+        self._owners = machine_owners(deployed.resources)
+        nodes = [node for node in (*topology.nodes, *topology.retiring) if node.name in given.machines]
+        self._members = [node for node in nodes if node.name in self._memberships]
+        self._new_nodes = [node for node in nodes if node.name not in self._memberships]
+        targets = replace_targets()
+        self._named = {node.name for node in self._members if _is_named(self._memberships[node.name], targets)}
         self._gone = {node.name for node in self._members if has_lost_machine(self._memberships[node.name])}
         self._gone |= deployed.replaced_nodes
+        self._is_replacing = any(node.name in self._named | self._gone for node in self._members)
         self._replaced: set[str] = set()
-        self._is_serial = any(map(self._is_deleted_first, self._members))
+        self._created: set[str] = set()
+        """Those of the replaced nodes whose new machines come from this update, and not from an unfinished one."""
+        self._deleted_first: set[str] = set()
+        """The nodes whose machines the program wants deleted first, and that keep their URNs."""
+        self._is_serial = any(self._machine(it).is_deleted_first and not self._is_kept(it) for it in self._members)
         self._turn = asyncio.Lock()
+        self._failure = ""
         self._rejections = Rejections("these machines cannot be changed, so their nodes were left as they are:")
         self._addresses = {
             node.name: asyncio.ensure_future(pulumi.Output.from_input(given.addresses[node.name]).future())
@@ -164,27 +159,21 @@ class MachineSteps:
 
     async def run(self) -> DeployedState:
         """Wait for the step of each member's machine, and add the new ones to the state. Raises ``pulumi.RunError``."""
-        of_members = {self._given.machines[node.name] for node in self._members}
-        abandoned = []
-        for resource, machine in self._held.machines.items():
-            if resource in of_members:
-                continue
-            if (owner := self._owners.get(_key(resource))) in self._deployed.joined - self._gone:
-                self._held.handlers[_key(resource)] = self._freeze(str(owner))
-                abandoned.append(resource)
-            machine.release()
+        if self._is_replacing and any(map(self._is_kept, self._members)):
+            log_note("this update replaces a machine, so changes to the other machines wait for the next update")
         running = [node for node in self._members if self._is_running(node)]
         has_gates = bool(running) and not pulumi.runtime.is_dry_run()
         with as_run_error(NotReady, OperationError):
             unhealthy = await self._updates.find_unhealthy(running) if has_gates else frozenset()
+            new = [asyncio.create_task(self._release_new(node)) for node in self._new_nodes]
             first = [asyncio.create_task(self._take_step(node)) for node in self._members if node.name in unhealthy]
             if first:  # Their change may be their repair. But their machines may depend on the others.
                 await asyncio.wait(first, timeout=HEAD_START)
-            await asyncio.gather(*first, *(self._take_step(it) for it in self._members if it.name not in unhealthy))
+            healthy = (self._take_step(node) for node in self._members if node.name not in unhealthy)
+            await asyncio.gather(*new, *first, *healthy)
             if has_gates:
                 await self._updates.confirm()
-        for resource in abandoned:
-            await resource.urn.future()
+        self._reject_unnamed()
         self._rejections.raise_any()
         replaced = frozenset(self._replaced)
         return replace(self._deployed, new_machines=replaced, lost_machines=replaced & self._gone)
@@ -198,58 +187,99 @@ class MachineSteps:
     def _machine(self, node: Node) -> HeldMachine:
         return self._held.machines[self._given.machines[node.name]]
 
-    def _is_deleted_first(self, node: Node) -> bool:
-        """A resource with another name replaces nothing, whatever its options are."""
-        is_same = self._owners.get(_key(self._given.machines[node.name])) == node.name
-        return is_same and self._machine(node).is_deleted_first
-
-    def _freeze(self, name: str) -> dict[str, Handler]:
-        """Return the hooks of a machine that the program no longer gives to the node that still runs on it."""
-
-        def reject(step: pulumi.ResourceHookArgs) -> None:
-            if not _changes_only_labels(step):
-                problem = f"{name} still runs on the machine {step.name}, which would change without a drain"
-                self._rejections.reject([f"{problem}; change it in the next update ({MANUAL})"])
-
-        return {"before_create": reject, "before_update": reject}
-
     def _is_running(self, node: Node) -> bool:
         return self._deployed.is_bootstrapped and node.name in self._deployed.joined - self._gone
+
+    def _has_run(self, node: Node) -> bool:
+        """A node that was reset counts too, because its machine may have data disks."""
+        return self._deployed.is_bootstrapped and node.name in self._deployed.nodes.keys() - self._gone
+
+    def _is_kept(self, node: Node) -> bool:
+        """Return whether this update must not replace a node's machine."""
+        return self._has_run(node) and node.name not in self._named
+
+    async def _wait_for_request(self, node: Node) -> Request:
+        """Wait for the dependencies of a node's machine, which may be other machines. Only then is its URN known."""
+        request = await self._machine(node).registration.request
+        if (owner := self._owners.get(request.urn, node.name)) != node.name:
+            path = (*self._topology.place_of(node), "machine")
+            hint = f"give it back to {owner}, and give {node.name} a machine of its own ({MANUAL})"
+            raise validation_error([Finding.at(path, urn_name(request.urn), f"is the machine that runs {owner}", hint)])
+        return request
+
+    async def _release_new(self, node: Node) -> None:
+        await self._wait_for_request(node)
+        machine = self._machine(node)
+        machine.registration.release(delete_before_replace=machine.is_deleted_first)
 
     async def _take_step(self, node: Node) -> None:
         resource, machine = self._given.machines[node.name], self._machine(node)
         stored = reveal(self._memberships[node.name].outputs)
-        self._held.handlers[_key(resource)] = {
-            "before_create": partial(self._before_create, node),
-            "before_update": partial(self._before_update, node),
-            "after_update": lambda _: self._updates.finish(node) if self._is_running(node) else None,
-            "on_error": lambda _: self._updates.fail(node) if self._is_running(node) else None,
-        }
-        if self._is_serial:  # The turn must not go to a machine that waits for another.
-            await wait_for_dependencies(machine.props, machine.opts)
+        request = await self._wait_for_request(node)
+        if machine.is_deleted_first and request.urn in self._owners:  # A resource with another URN replaces nothing.
+            self._deleted_first.add(node.name)
         async with self._turn if self._is_serial else nullcontext():
-            # A node that has lost its machine rejoins only after all machines have taken their steps.
-            is_alone = not self._is_running(node) or not (self._replaced | self._gone) - {node.name}
-            may_delete = self._is_deleted_first(node) and is_alone and not any(self._obstacles(node))
+            if self._failure:
+                raise pulumi.RunError(self._failure)
+            may_delete = node.name in self._deleted_first and not self._is_kept(node) and not any(self._obstacles(node))
+            self._held.handlers[request.urn] = {
+                "before_create": partial(self._before_create, node, may_delete),
+                "before_update": partial(self._before_update, node),
+                "after_update": lambda _: self._updates.finish(node) if self._is_running(node) else None,
+                "on_error": lambda _: self._updates.fail(node) if self._is_running(node) else None,
+            }
             with _machine_turn(stored) if may_delete else nullcontext():
-                machine.release()
+                ignored = self._ignored_inputs(node, request)
+                machine.registration.release(delete_before_replace=may_delete, ignore_changes=ignored)
                 current = await resource.id.future()
-        if not (current or pulumi.runtime.is_dry_run()):
-            raise pulumi.RunError(f"{node.name}: its machine has failed, so no further node was changed")
+            if not (current or pulumi.runtime.is_dry_run()):
+                self._failure = f"{node.name}: its machine has failed, so no further node was changed"
+                raise pulumi.RunError(self._failure)
         if stored.get(MACHINE) not in (None, current):
             # An earlier update may have created it. Pulumi deletes the old machine after any program that succeeds.
-            self._reject(node, self._obstacles(node))
-            self._replaced.add(node.name)
+            self._add_replacement(node, self._obstacles(node))
         if pulumi.runtime.is_dry_run() and node.name in self._replaced:
             await self._addresses[node.name]  # It may be an output that repeats an input of the machine.
             self._reject(node, self._address_conflicts(node))
 
-    def _before_create(self, node: Node, step: pulumi.ResourceHookArgs) -> None:
-        if self._is_deleted_first(node):
+    def _ignored_inputs(self, node: Node, request: Request) -> list[str]:
+        """Return the paths for ``ignore_changes``. A new machine gets the new values all the same.
+
+        While one machine is replaced, the others keep their inputs, so a change to all can reach one per update. That
+        cannot include an input from another resource, such as a disk, because Pulumi would delete the old one.
+        """
+        urls = current_program().boot_urls if self._has_run(node) else set()
+        images = [format_path(path) for path, value in walk(request.inputs) if isinstance(value, str) and value in urls]
+        return [*images, *(request.own_inputs if self._is_replacing and self._is_kept(node) else ())]
+
+    def _before_create(self, node: Node, is_deleted: bool, step: pulumi.ResourceHookArgs) -> None:
+        if is_deleted:
             self._gone.add(node.name)
-        else:
-            self._reject(node, (*self._obstacles(node), *self._address_conflicts(node, step.new_inputs)))
+        self._created.add(node.name)
+        self._add_replacement(node, (*self._obstacles(node), *self._address_conflicts(node, step.new_inputs)))
+
+    def _add_replacement(self, node: Node, obstacles: Iterable[str]) -> None:
+        self._reject(node, obstacles)
         self._replaced.add(node.name)
+        if self._is_kept(node) and not pulumi.runtime.is_dry_run():  # A preview first collects all nodes.
+            self._reject_unnamed()
+
+    def _reject_unnamed(self) -> None:
+        replaced = [node for node in self._members if node.name in self._replaced and self._has_run(node)]
+        unnamed = [node.name for node in replaced if self._is_kept(node)]
+        if not unnamed:
+            return
+        names = [node.name for node in replaced]
+        problem = f"a change would replace the machine of {name_list(unnamed)}, and erase its disks"
+        if self._created.isdisjoint(unnamed):
+            problem = f"an unfinished update has created a new machine for {name_list(unnamed)}"
+            hint = f"to finish it, which erases the old machine, run `talos-stacks replace {' '.join(names)}`"
+        elif len(names) > 1 and self._deleted_first.intersection(names):
+            commands = ", then ".join(f"`talos-stacks replace {name}`" for name in names)
+            hint = f"undo that change; to erase {name_list(names)}, run {commands} ({ERASURE_MANUAL})"
+        else:
+            hint = replacement_hint(self._topology, names)
+        self._rejections.reject([f"{problem}; {hint}", f"to keep a machine, see {MANUAL}#keep-a-machine"])
 
     async def _before_update(self, node: Node, update: pulumi.ResourceHookArgs) -> None:
         if not self._is_running(node) or _changes_only_labels(update):
@@ -271,6 +301,12 @@ class MachineSteps:
             yield "gets its `machine` and a new machine at once; add that key in an update of its own"
         if key := _frozen_by(node):
             yield f"has `{key}`, but its machine would be replaced; {keep}, or remove the key"
+        # A node whose machine is deleted first rejoins only after all machines have taken their steps.
+        if node.name in self._deleted_first and (others := (self._named | self._gone) - {node.name}):
+            yield (
+                f"has delete_before_replace, so it cannot get a new machine together with {name_list(sorted(others))};"
+                " change and replace only one machine per update"
+            )
         if is_partial_update(pulumi.get_stack()):
             yield "would get a new machine, which takes a whole update; omit --target and --exclude"
         is_endpoint = (
@@ -289,7 +325,7 @@ class MachineSteps:
         return self._deployed.addresses.get(node.name) in as_list(given)
 
     def _address_conflicts(self, node: Node, inputs: Any = None) -> Iterator[str]:
-        if not self._is_running(node) or self._is_deleted_first(node):
+        if not self._is_running(node) or node.name in self._deleted_first:
             return
         requested = (value.partition("/")[0] for _, value in walk(inputs) if isinstance(value, str))
         if self._has_fixed_address(node) or self._deployed.addresses[node.name] in requested:
@@ -300,6 +336,12 @@ class MachineSteps:
 
     def _reject(self, node: Node, reasons: Iterable[str]) -> None:
         self._rejections.reject(f"{node.name} {reason} ({MANUAL})" for reason in reasons)
+
+
+def _is_named(membership: StateResource, targets: Sequence[str]) -> bool:
+    """Return whether the update names a node by its machine, or by its Membership, as a resumed `replace` does."""
+    urn = membership.input(MACHINE_URN)
+    return is_replacement_requested(membership, targets) or bool(urn and is_targeted(urn, targets))
 
 
 def _changes_only_labels(step: pulumi.ResourceHookArgs) -> bool:

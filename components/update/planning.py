@@ -9,7 +9,6 @@ import pulumi
 
 from talos_stacks.engine.invocation import option_values
 from talos_stacks.findings import format_path
-from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.own_program import stored_topology
 from talos_stacks.state.report import ProgramReport, send
@@ -23,7 +22,7 @@ from ..inputs.topology import load_settings, read_given
 from ..runtime.messages import name_list
 from ..runtime.registry import current_program
 from ..runtime.sdk import require_pulumi_version, resolve_depends_on
-from .own_parts import MachineSteps, check_machines, with_departed, with_own_parts
+from .own_parts import MachineSteps, check_machines, with_own_parts
 from .state_loader import StateLoader
 
 _ADDRESS_CHECKS = ("networks and duplicate addresses", "address changes", "routes")
@@ -93,17 +92,15 @@ class Planning:
     async def finish(self, loader: StateLoader) -> tuple[RenderedStack, DeployedState]:
         """Wait for the state, for the steps of the program's machines, and for the Outputs."""
         deployed = await loader.load(self.topology, self.secrets_source)
-        given, state = self._given, deployed.resources
-        stored = stored_topology(state)
-        last = stored or deployed_settings(deployed)
-        deployed = await self._change_machines(deployed, loader, last, state)
+        given = self._given
+        last = stored_topology(deployed.resources) or deployed_settings(deployed)
+        deployed = await self._change_machines(deployed, loader, last)
         settings = await given.resolve(last)
         secret_sources = await self._config.resolve()
-        values = with_departed(settings.values, stored, deployed)
-        if given.is_plain and values is settings.values:
+        if given.is_plain:
             plan = self.draft
         else:
-            plan = prepare(self._config, topology=values, opts=self._opts, unknown=settings.unknown)
+            plan = prepare(self._config, topology=settings.values, opts=self._opts, unknown=settings.unknown)
             plan = with_own_parts(plan, self._args.secrets, self._args.images)
             loader.addresses.use(plan.topology)
         _announce_unknown(plan.unknown, self._config.unknown)
@@ -112,15 +109,13 @@ class Planning:
         return replace(plan, dependencies=dependencies, machines=given.machines), deployed
 
     async def _change_machines(
-        self, deployed: DeployedState, loader: StateLoader, last: Mapping[str, Any], state: StateIndex
+        self, deployed: DeployedState, loader: StateLoader, last: Mapping[str, Any]
     ) -> DeployedState:
         given, topology = self._given, self.topology
         if self._held and deployed.memberships:
-            draft = given.draft(last)
-            values = with_departed(draft.values, stored_topology(state), deployed)
-            topology = load_settings(replace(draft, values=values))
+            topology = load_settings(given.draft(last))
             loader.addresses.use(topology)  # The gates reach the nodes as the last update did.
-        check_machines(given, self._held, topology, state)
+        check_machines(given, self._held, topology, deployed)
         if self._held is None:
             return deployed
-        return await MachineSteps(given, self._held, topology, deployed, state).run()
+        return await MachineSteps(given, self._held, topology, deployed).run()

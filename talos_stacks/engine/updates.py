@@ -30,6 +30,7 @@ from talos_stacks.engine.preview import run_program
 from talos_stacks.engine.stack import PulumiStack, combined_output, prepare_launch
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.state import StateIndex
+from talos_stacks.state.own_program import machine_owners
 from talos_stacks.state.proxmox import HostOutage, mark, marked_vms, unmark
 from talos_stacks.topology.node_ranges import mapping
 
@@ -201,4 +202,7 @@ def urns_to_replace(state: StateIndex, node: str, began: datetime | None) -> lis
     membership = state.existing(tokens.MEMBERSHIP).get(node)
     if membership and membership.urn in new:
         return []
+    has_new_own_machine = any(owner == node and urn in new for urn, owner in machine_owners(state).items())
+    if membership and has_new_own_machine:  # The program moves the node to that machine only if the update names it.
+        return [membership.urn]
     return [urn for urn in urns if urn not in new]

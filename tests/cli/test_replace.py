@@ -151,3 +151,9 @@ def test_new_vm_that_has_not_joined_is_replaced_only_if_its_creation_failed(erro
     machine = {"urn": "urn:vm", "created": soon(), "initErrors": errors}
     state = StateIndex([machine, MEMBERSHIP | {"replaceWith": ["urn:vm"], "pendingReplacement": True}])
     assert urns_to_replace(state, NODE, datetime.now(UTC)) == (["urn:vm"] if errors else [])
+
+
+def test_resumed_replacement_of_an_own_machine_names_only_the_membership() -> None:
+    membership = MEMBERSHIP | {"replaceWith": ["urn:server"], "inputs": {"machineUrn": "urn:server"}}
+    state = StateIndex([{"urn": "urn:server", "created": soon()}, membership])
+    assert urns_to_replace(state, NODE, datetime.now(UTC)) == [MEMBERSHIP["urn"]]

@@ -76,6 +76,11 @@ def test_nodes_are_behind_the_firewall_and_the_load_balancer_and_keep_their_snap
     assert {rule["protocol"]: set(rule["sourceIps"]) for rule in rules} == {"tcp": admitted, "udp": admitted}
 
 
+def test_retiring_worker_keeps_its_server_for_one_update():
+    stack = run(Hetzner(), snapshot="4711", retire=["worker-2"])
+    assert "worker-2" in stack.resources[SERVER] and "worker-2" not in stack.machine_configs
+
+
 def test_invalid_topology_fails_with_its_error_while_the_machines_are_held(tmp_path):
     """The SDK then stops the servers of the machines' hooks at once, which must not crash the process."""
     program = (EXAMPLE / "__main__.py").read_text().replace('"name": "hetzner"', '"nmae": "hetzner"')

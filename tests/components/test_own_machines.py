@@ -1,6 +1,5 @@
-"""Machines that a program creates with another provider. Pulumi's part is tested in e2e/test_own_machines.py."""
+"""Machines that a program creates with another provider. e2e/test_own_machines.py has the real Pulumi."""
 
-import asyncio
 from dataclasses import replace
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -13,18 +12,22 @@ from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.state.migrations import StateReader
 from talos_stacks.components.update import machines, own_parts
-from talos_stacks.components.update.own_parts import MachineSteps, with_departed
 
 import talos_stacks as ts
 from talos_stacks.core import tokens
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 from tests.components.mocked import run_program
+from tests.components.own_machines import CONTROL_PLANE, FIRST, SECOND, OwnStack
 from tests.e2e.support.small import small_cluster
+from tests.versions import DEFAULT, NEXT_TALOS_PATCH
+
+ALL_MODES = pytest.mark.parametrize("preview", [True, False], ids=["preview", "update"])
+BOTH_ORDERS = pytest.mark.parametrize("is_deleted_first", [False, True], ids=["create-first", "delete-first"])
 
 
 def server(name, **options):
@@ -81,141 +84,243 @@ def test_error_after_a_machines_step_does_not_claim_that_nothing_has_changed(mon
     assert "only the program's machines were changed" in str(planning.validation_error(["wrong"]))
 
 
-def test_dropped_node_retires_at_the_address_that_runs_it():
-    state = replace(read_state(deployed_resources(lab_plan())), own_machines={"lab-worker-01"})
-    stored = {"nodes": [{"name": "lab-worker-01", "address": "192.0.2.9", "image": "gpu"}], "images": {"gpu": {}}}
-    retiring = stored["nodes"][0] | {"address": state.addresses["lab-worker-01"], "retire": True, "hold": False}
-    assert with_departed({"nodes": []}, stored, state) == {"nodes": [retiring], "images": {"gpu": {}}}
-    assert with_departed({"nodes": []}, stored, replace(state, own_machines=set())) == {"nodes": []}
+@pytest.mark.parametrize("is_late", [False, True])
+def test_machine_of_no_node_is_rejected(is_late):
+    def program():
+        early = None if is_late else server("forgotten")
+        ts.Cluster("main", ts.ClusterArgs(small_cluster("bare-metal")))
+        return early or server("forgotten")
 
-
-async def step_errors(
-    name,
-    hook,
-    *,
-    edit=lambda topology: topology,
-    state=None,
-    new=None,
-    address="192.0.2.9",
-    is_given=True,
-    was="",
-    first=False,
-):
-    """Return the errors of a preview in which Pulumi runs one hook for a node's machine."""
-    plan = lab_plan()
-    resources = deployed_resources(plan)
-    for entry in resources:
-        if entry["urn"].endswith(f":Membership::{name}"):
-            urn = f"urn:pulumi:a::b::Server::{was or name}"
-            entry |= {"inputs": {"machine": "1", "machineUrn": urn}, "outputs": {"machine": "1"}, "replaceWith": [urn]}
-    deployed = read_state(resources)
-    deployed = state(deployed) if state else deployed
-
-    async def take_step():
-        await asyncio.sleep(0)
-        arguments = SimpleNamespace(name=name, old_inputs={"size": 1, "labels": {}}, new_inputs=new or {})
-        if hook and (pending := held.handlers["Server", name][hook](arguments)):
-            await pending
-        return "1" if hook == "before_update" else "2"
-
-    class Resource:
-        pulumi_resource_type, pulumi_resource_name, id = "Server", name, SimpleNamespace(future=take_step)
-        urn = id
-
-    resource = Resource()
-    held = SimpleNamespace(
-        machines={
-            resource: SimpleNamespace(is_deleted_first=first, props={}, opts=pulumi.ResourceOptions(), release=list)
-        },
-        handlers={},
-    )
-    given = SimpleNamespace(machines={name: resource} if is_given else {}, addresses={name: address})
-    try:
-        await MachineSteps(given, held, edit(plan.topology), deployed, StateIndex(resources)).run()
-    except pulumi.RunError as error:
-        return str(error)
-    return ""
+    problem = "is created after the cluster" if is_late else "is no node's machine"
+    with pytest.raises(pulumi.RunError, match=rf"Server forgotten: has machine_options\(\), but {problem}"):
+        run_program(program, preview=True)
 
 
 @pytest.fixture
-def notes(monkeypatch):
-    monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: True)
-    monkeypatch.setattr(own_parts, "is_partial_update", lambda _: False)
-    monkeypatch.setattr(own_parts, "log_note", (logged := []).append)
-    return logged
+def small_state(monkeypatch):
+    """The Memberships of a deployed cluster, each with its machine."""
+    resources = deployed_resources(make_plan(small_cluster("bare-metal"), patches=ROOT / "patches"))
+    memberships = [entry for entry in resources if entry["type"] == tokens.MEMBERSHIP]
+    for entry in memberships:
+        entry["inputs"] = {"machine": "1", "machineUrn": "urn:pulumi:a::b::any:index:Server::any"}
+    monkeypatch.setattr(StateReader, "resources", resources)
 
 
-def holding(topology):
-    return topology.holding(["lab-worker-01"])
+def test_node_cannot_lose_the_link_to_its_machine(small_state):
+    with pytest.raises(pulumi.RunError, match="could delete the machine of small-controlplane without a drain"):
+        run_program(lambda: ts.Cluster("main", ts.ClusterArgs(small_cluster("bare-metal"))), preview=True)
+
+
+@pytest.mark.parametrize("renamed", [[], [{"name": "other"}]], ids=["dropped", "renamed"])
+def test_missing_entry_is_rejected_before_any_machine_is_registered(small_state, monkeypatch, renamed):
+    monkeypatch.setattr(own_parts.MachineSteps, "run", steps := AsyncMock())
+    control_plane, worker = small_cluster("bare-metal")["nodes"]
+    nodes = [control_plane, *(worker | entry for entry in renamed)]
+
+    def program():
+        entries = [node | {"machine": server(node["name"])} for node in nodes]
+        ts.Cluster("main", ts.ClusterArgs(small_cluster("bare-metal") | {"nodes": entries}))
+
+    with pytest.raises(pulumi.RunError, match=r'small-worker is missing, .* add `"retire": True`'):
+        run_program(program, preview=True)
+    steps.assert_not_called()
+
+
+@pytest.fixture
+def stack(monkeypatch):
+    return OwnStack(monkeypatch)
+
+
+@ALL_MODES
+@BOTH_ORDERS
+@pytest.mark.parametrize(
+    "change",
+    [{"image": "second"}, {"disk": "second"}, {"name": "renamed"}, {"pool": True}],
+    ids=lambda it: next(iter(it)),
+)
+def test_change_replaces_no_machine_that_is_not_named(stack, preview, is_deleted_first, change):
+    stack.change(FIRST, delete_before_replace=is_deleted_first, **change)
+    error = stack.run(preview=preview)
+    assert f"would replace the machine of {FIRST}" in error and f"`talos-stacks replace {FIRST}`" in error
+    assert stack.events == []
+
+    assert stack.run(replace=[FIRST]) == ""
+    is_deleted = is_deleted_first and change.keys() <= {"image", "disk"}
+    assert stack.events == [*([f"delete {FIRST}"] * is_deleted), f"create {FIRST}"]
+    assert (stack.result.new_machines, stack.result.lost_machines) == ({FIRST}, {FIRST} if is_deleted else set())
+
+
+@pytest.mark.parametrize(
+    "change", [{"image": "second"}, {"disk": "second"}, {"pool": True}], ids=lambda it: next(iter(it))
+)
+def test_suggested_command_replaces_all_changed_machines(stack, change):
+    stack.change(FIRST, SECOND, **change)
+    assert f"`talos-stacks replace {FIRST} {SECOND}`" in stack.run(preview=True)
+    assert stack.run(replace=[FIRST, SECOND]) == ""
+    assert sorted(stack.events) == [f"create {FIRST}", f"create {SECOND}"]
+
+
+def test_suggested_commands_replace_machines_that_are_deleted_first(stack):
+    stack.change(FIRST, SECOND, image="second", delete_before_replace=True)
+    assert f"`talos-stacks replace {FIRST}`, then `talos-stacks replace {SECOND}`" in stack.run(preview=True)
+    assert stack.run(replace=[FIRST]) == ""
+    assert stack.events == [f"delete {FIRST}", f"create {FIRST}"]
+    assert "changes to the other machines wait for the next update" in stack.notes[-1]
+
+    stack.rejoin(FIRST)
+    assert f"`talos-stacks replace {SECOND}`" in stack.run(preview=True)
+    assert stack.run(replace=[SECOND]) == ""
+    assert stack.events[2:] == [f"delete {SECOND}", f"create {SECOND}"]
+
+
+def test_new_disk_of_another_machine_is_not_postponed(stack):
+    """Pulumi would delete the old disk while that machine uses it."""
+    stack.change(FIRST, SECOND, disk="second")
+    error = stack.run(replace=[FIRST], preview=True)
+    assert f"would replace the machine of {SECOND}," in error and f"`talos-stacks replace {FIRST} {SECOND}`" in error
+
+
+@pytest.mark.parametrize("is_reverted", [False, True])
+def test_unfinished_replacement_continues_only_if_it_is_named_again(stack, is_reverted):
+    stack.change(FIRST, image="second")
+    assert stack.run(replace=[FIRST]) == ""  # The node never moves to that machine.
+    stack.change(FIRST, image="first" if is_reverted else "second")
+    error = stack.run()
+    assert ("would replace" if is_reverted else "an unfinished update has created a new machine") in error
+    assert stack.events == [f"create {FIRST}"]
+
+    assert stack.run(targets=[stack.memberships[FIRST]["urn"]]) == ""
+    assert stack.result.new_machines == {FIRST} and len(stack.events) == 1 + is_reverted
+
+
+def test_alias_keeps_a_machine_under_a_new_parent(stack):
+    stack.change(FIRST, pool=True, has_alias=True, delete_before_replace=True)
+    assert stack.run() == ""
+    assert stack.events == [] and not stack.result.new_machines
+
+
+def test_nodes_cannot_swap_their_machines(stack):
+    stack.change(FIRST, name=SECOND, size="large")
+    stack.change(SECOND, name=FIRST)
+    assert "is the machine that runs" in stack.run()
+    assert stack.events == []
+
+
+@pytest.mark.parametrize("key", ["image", "bootDisk"])
+def test_new_boot_image_changes_only_machines_that_have_not_joined(stack, key):
+    stack.change(FIRST, SECOND, boots=key, talos=DEFAULT["talos"])
+    stack.deploy()
+    stack.change(FIRST, SECOND, talos=NEXT_TALOS_PATCH)
+    stack.edit_state = lambda state: replace(state, nodes={it: state.nodes[it] for it in state.nodes.keys() - {SECOND}})
+    assert stack.run() == ""
+    assert stack.events == [f"create {SECOND}"]
+
+    assert stack.run(replace=[FIRST]) == ""
+    assert NEXT_TALOS_PATCH in str(stack.machines[stack.urn(FIRST)]["inputs"][key])
+
+
+def test_machine_of_a_node_that_was_reset_keeps_its_data_disks(stack):
+    stack.change(FIRST, image="second")
+    stack.edit_state = lambda state: replace(state, reset_nodes={FIRST})
+    assert f"would replace the machine of {FIRST}" in stack.run()
+
+
+@BOTH_ORDERS
+def test_machine_is_corrected_before_the_bootstrap(stack, is_deleted_first):
+    stack.change(CONTROL_PLANE, image="second", delete_before_replace=is_deleted_first)
+    stack.edit_state = lambda state: replace(state, is_bootstrapped=False)
+    assert stack.run() == ""
+    assert stack.events == [*([f"delete {CONTROL_PLANE}"] * is_deleted_first), f"create {CONTROL_PLANE}"]
+
+
+def test_lost_machine_is_recreated_despite_a_pending_change(stack):
+    stack.change(FIRST, SECOND, image="second", delete_before_replace=True)
+    stack.lose(FIRST)
+    assert stack.run() == ""
+    assert stack.events == [f"create {FIRST}"] and stack.result.lost_machines == {FIRST}
+
+
+@ALL_MODES
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_machine_is_not_deleted_while_another_node_lacks_its_machine(stack, preview, is_lost):
+    stack.change(FIRST, SECOND, delete_before_replace=True)
+    if is_lost:
+        stack.lose(FIRST)
+    assert "only one machine per update" in stack.run(replace=[SECOND] if is_lost else [FIRST, SECOND], preview=preview)
+    assert not [event for event in stack.events if event.startswith("delete")]
+
+
+@pytest.fixture
+def deletion_and_update(stack):
+    """A new disk size of the second machine cannot be postponed."""
+    stack.change(FIRST, delete_before_replace=True)
+    stack.change(SECOND, volume="larger")
+    return stack
+
+
+def test_machine_is_not_updated_while_another_is_deleted(deletion_and_update):
+    stack = deletion_and_update
+    assert stack.run(replace=[FIRST]) == ""
+    assert len(stack.machines) == len(stack.releases) and not any(stack.releases.values())
+
+
+def test_no_machine_changes_after_one_has_failed(deletion_and_update):
+    stack = deletion_and_update
+    stack.failing = {FIRST, SECOND}
+    assert "its machine has failed, so no further node was changed" in stack.run(replace=[FIRST])
+    assert len({event.split()[1] for event in stack.events}) == 1
+
+
+def test_updated_machine_is_drained_first_and_confirmed_last(stack):
+    stack.change(FIRST, size="large")
+    assert stack.run() == ""
+    assert stack.events == [f"drain {FIRST}", f"update {FIRST}", f"wait {FIRST}"]
+
+    stack.gates.confirm.side_effect = OperationError("web has lost a pod")
+    assert stack.run() == "web has lost a pod"
 
 
 def only_control_plane(state):
-    return replace(state, nodes={"lab-controlplane-01": state.nodes["lab-controlplane-01"]})
+    return replace(state, nodes={CONTROL_PLANE: state.nodes[CONTROL_PLANE]})
 
 
 @pytest.mark.parametrize(
-    ("name", "case", "message"),
+    ("name", "change", "state", "message"),
     [
-        ("lab-worker-01", {"address": "127.0.10.21"}, "delete_before_replace=True"),
-        ("lab-worker-01", {"new": {"nics": [{"ip": "127.0.10.21/24"}]}}, "delete_before_replace=True"),
-        ("lab-worker-01", {"edit": holding}, "has `hold`, but its machine would be replaced"),
-        ("lab-worker-01", {"state": lambda it: replace(it, own_machines=set())}, "in an update of its own"),
-        ("lab-controlplane-01", {"state": only_control_plane}, "is the only control plane"),
-        (
-            "lab-controlplane-01",
-            {"state": lambda it: replace(it, member_addresses={"lab-controlplane-01": "127.0.10.5"})},
-            "endpoint",
-        ),
+        (FIRST, {"address": "127.0.10.21"}, None, "delete_before_replace=True"),
+        (FIRST, {"nics": [{"ip": "127.0.10.21/24"}]}, None, "delete_before_replace=True"),
+        (FIRST, {"hold": True}, None, "has `hold`, but its machine would be replaced"),
+        (FIRST, {"hold": True, "delete_before_replace": True}, None, "has `hold`, but its machine would be replaced"),
+        (FIRST, {}, lambda it: replace(it, own_machines=set()), "in an update of its own"),
+        (CONTROL_PLANE, {"delete_before_replace": True}, only_control_plane, "is the only control plane"),
+        (CONTROL_PLANE, {}, lambda it: replace(it, member_addresses={CONTROL_PLANE: "127.0.10.5"}), "endpoint"),
     ],
 )
-async def test_replacement_that_the_cluster_cannot_take_is_rejected(notes, name, case, message):
-    assert await step_errors(name, "before_create") == ""
-    assert message in await step_errors(name, "before_create", **case)
+def test_replacement_that_the_cluster_cannot_take_is_rejected(stack, name, change, state, message):
+    stack.change(name, **change)
+    stack.edit_state = state or stack.edit_state
+    assert message in stack.run(replace=[name])
+    assert stack.events == []
 
 
-@pytest.mark.parametrize("hook", ["before_create", "before_update"])
-async def test_machine_that_its_node_has_lost_stays_as_it_is(notes, hook):
-    assert "would change without a drain" in await step_errors("lab-worker-01", hook, new={"size": 2}, is_given=False)
-
-
-def test_nodes_cannot_swap_their_machines(monkeypatch):
-    resources = deployed_resources(make_plan(small_cluster("bare-metal"), patches=ROOT / "patches"))
-    memberships = [entry for entry in resources if entry["type"] == tokens.MEMBERSHIP]
-    for entry, other in zip(memberships, ("small-worker", "small-controlplane"), strict=True):
-        entry["inputs"] = {"machine": "1", "machineUrn": f"urn:pulumi:a::b::any:index:Server::{other}"}
-    monkeypatch.setattr(StateReader, "resources", resources)
-    with pytest.raises(pulumi.RunError, match="small-controlplane is the machine that runs small-worker"):
-        preview()
-
-
-@pytest.mark.parametrize("hook", ["before_create", None])  # without a hook, an earlier update has created it
-async def test_partial_update_replaces_no_machine(notes, monkeypatch, hook):
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_partial_update_replaces_no_machine(stack, monkeypatch, is_resumed):
+    if is_resumed:
+        assert stack.run(replace=[FIRST]) == ""
     monkeypatch.setattr(own_parts, "is_partial_update", lambda _: True)
-    assert "omit --target" in await step_errors("lab-worker-01", hook)
+    assert "omit --target" in stack.run(targets=[stack.memberships[FIRST]["urn"] if is_resumed else stack.urn(FIRST)])
 
 
 @pytest.mark.parametrize(
-    ("new", "is_drained"),
-    [({"size": 1, "labels": {"a": "b"}}, False), ({"size": 2}, True), ({"labels": {"a": "b"}}, True)],
+    ("change", "is_drained"),
+    [({"labels": {"a": "b"}}, False), ({"size": "large"}, True), ({"labels": {"a": "b"}, "size": None}, True)],
 )
-async def test_only_a_change_of_labels_needs_no_drain(notes, new, is_drained):
-    assert await step_errors("lab-worker-01", "before_update", new=new) == ""
-    assert bool(notes) is is_drained
-    assert bool(await step_errors("lab-worker-01", "before_update", new=new, edit=holding)) is is_drained
-
-
-async def test_renamed_machine_does_not_count_as_deleted_first(notes):
-    assert await step_errors("lab-worker-01", "before_create", first=True, edit=holding) == ""
-    assert "has `hold`" in await step_errors("lab-worker-01", "before_create", first=True, edit=holding, was="old")
-
-
-def test_node_cannot_lose_the_link_to_its_machine(monkeypatch):
-    resources = deployed_resources(make_plan(small_cluster("bare-metal"), patches=ROOT / "patches"))
-    membership = next(entry for entry in resources if entry["type"] == tokens.MEMBERSHIP)
-    membership["inputs"] = {"machine": "1", "machineUrn": "urn:pulumi:a::b::any:index:Server::first"}
-    monkeypatch.setattr(StateReader, "resources", resources)
-    with pytest.raises(pulumi.RunError, match="could delete the machine of small-controlplane without a drain"):
-        run_program(lambda: ts.Cluster("main", ts.ClusterArgs(small_cluster("bare-metal"))), preview=True)
+def test_only_a_change_of_labels_needs_no_drain(stack, change, is_drained):
+    stack.change(FIRST, **change)
+    assert stack.run(preview=True) == ""
+    assert bool(stack.notes) is is_drained
+    stack.change(FIRST, hold=True)
+    assert bool(stack.run(preview=True)) is is_drained
 
 
 async def test_configured_machine_is_no_successor():

@@ -1,5 +1,7 @@
 """Day two of a cluster whose program creates the machines with another provider, with plain `pulumi`."""
 
+import json
+import re
 from copy import deepcopy
 from itertools import pairwise
 
@@ -7,8 +9,8 @@ import pytest
 
 from talos_stacks.simulator import control
 from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
-from tests.e2e.support.killing import kill_and_recover
-from tests.e2e.support.own_machines import OwnMachines
+from tests.e2e.support.killing import kill_command_when, recover
+from tests.e2e.support.own_machines import OwnMachines, replacing
 from tests.versions import NEXT_TALOS_PATCH
 
 pytestmark = pytest.mark.stack
@@ -66,15 +68,24 @@ def assert_converged(lab, *machines):
     assert lab.steps() == {}
 
 
+def assert_untouched(entries):
+    assert {entry["event"] for entry in entries}.isdisjoint({"registered", "deleted", "power-off", "reset"})
+
+
 @pytest.mark.smoke
 def test_control_plane_machine_is_replaced_and_worker_is_removed(tmp_path):
     lab = OwnMachines(tmp_path)
     lab.configure(workers=2)
     with lab.deployed():
-        lab.change("cp-2", image="second")
-        assert_replaced(lab.apply(), "cp-2.1", "cp-2.2")
+        start = len(lab.journal())
+        lab.change("cp-2", image="second", deleteBeforeReplace=True)
+        assert "talos-stacks replace cp-2" in lab.up(fails=True)
+        assert_untouched(lab.journal()[start:])
 
-        lab.configure(workers=1)
+        lab.change("cp-2", deleteBeforeReplace=False)
+        assert_replaced(lab.apply("cp-2"), "cp-2.1", "cp-2.2")
+
+        lab.retire("worker-2")
         assert "the removal of worker-2 half done" in lab.up("--target", "**:Machine::worker-2", fails=True)
         assert_retired(lab.apply(), "worker-2.1")
         assert_converged(lab, "cp-1.1", "cp-2.2", "cp-3.1", "worker-1.1")
@@ -120,7 +131,7 @@ def test_machines_are_drained_and_resized_one_at_a_time(lab):
 
 def test_first_control_plane_machine_is_replaced(lab):
     lab.change("cp-1", image="second")
-    assert_replaced(lab.apply(), "cp-1.1", "cp-1.2")
+    assert_replaced(lab.apply("cp-1"), "cp-1.1", "cp-1.2")
     lab.apply()  # Its image has the old Talos.
     assert lab.machines()["cp-1.2"]["talos"] == NEXT_TALOS_PATCH
     assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.1", "worker-1.1", "worker-2.1")
@@ -129,7 +140,8 @@ def test_first_control_plane_machine_is_replaced(lab):
 def test_two_workers_are_replaced_one_at_a_time(lab):
     lab.change("worker-1", boots=NEXT_TALOS_PATCH)
     lab.change("worker-2", boots=NEXT_TALOS_PATCH, disk="first")  # the ID of the new Disk is unknown in the preview
-    entries = lab.apply()
+    assert "talos-stacks replace worker-1 worker-2" in lab.pulumi("preview", "--non-interactive", fails=True)
+    entries = lab.apply("worker-1", "worker-2")
     outages = []
     for old, new in (("worker-1.1", "worker-1.2"), ("worker-2.1", "worker-2.2")):
         assert_replaced(entries, old, new)
@@ -139,17 +151,28 @@ def test_two_workers_are_replaced_one_at_a_time(lab):
 
 
 def test_node_is_retired_before_its_machine_is_deleted(lab):
+    start = len(lab.journal())
     lab.configure(workers=1)
-    assert_retired(lab.apply(), "worker-2.2")
+    assert "worker-2 is missing" in lab.up(fails=True)
+    assert_untouched(lab.journal()[start:])
+
+    lab.configure(workers=2)
+    lab.change("worker-2", node={"retire": True})
+    lab.apply()
+    lab.configure(workers=1)
+    lab.apply()
+    assert_retired(lab.journal()[start:], "worker-2.2")
     assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.1", "worker-1.2")
 
 
 def test_interrupted_replacement_is_resumed(lab):
     start = len(lab.journal())
     lab.change("cp-3", boots=NEXT_TALOS_PATCH)
-    kill_and_recover(lab, "etcd-left")
-    assert "omit --target" in lab.up("--target", "**:Machine::cp-3", fails=True)
-    lab.apply()
+    left = len(lab.journal("etcd-left"))
+    kill_command_when(lab, ["replace", "cp-3"], lambda progress: progress.events.count("etcd-left") > left)
+    recover(lab)
+    assert "an unfinished update has created a new machine for cp-3" in lab.up(fails=True)
+    lab.cli("replace", "cp-3", "--yes")
     assert_replaced(lab.journal()[start:], "cp-3.1", "cp-3.2")
     assert_converged(lab, "cp-1.2", "cp-2.1", "cp-3.2", "worker-1.2")
 
@@ -157,7 +180,7 @@ def test_interrupted_replacement_is_resumed(lab):
 def test_all_machines_are_replaced_one_at_a_time(lab):
     old = lab.members()
     lab.change("all", *old, image="third", boots=NEXT_TALOS_PATCH)
-    entries = lab.apply()
+    entries = lab.apply(*old)
     new = lab.members()
     outages = []
     for name, machine in old.items():
@@ -198,6 +221,7 @@ def fixed(tmp_path_factory):
         ({"options": False, "image": "second"}, "opts=talos_stacks.machine_options()"),
         ({"image": "second"}, "machine_options(ResourceOptions(delete_before_replace=True))"),
         ({"disk": "second", "diskFirst": True}, "delete_before_replace=False"),
+        ({"pool": True, "deleteBeforeReplace": True}, "keep the name"),
         ({"size": "large", "node": {"hold": True}}, "has `hold`, but its machine would be updated"),
         ({"linked": False}, "machine: is missing, so Pulumi could delete the machine of cp-2 without a drain"),
     ],
@@ -212,21 +236,45 @@ def test_change_that_cannot_be_gated_touches_no_node(fixed, settings, message):
     finally:
         fixed.config = before
         fixed.write()
-    assert {entry["event"] for entry in fixed.journal()[start:]}.isdisjoint(
-        {"registered", "deleted", "power-off", "reset"}
-    )
+    assert_untouched(fixed.journal()[start:])
     assert fixed.steps() == {}
 
 
-def test_only_one_machine_per_update_is_deleted_first(fixed):
+def test_machines_that_are_deleted_first_are_replaced_in_one_update_each(fixed):
+    start = len(fixed.journal())
     fixed.change("cp-1", "cp-2", image="second", deleteBeforeReplace=True)
-    assert "replace only one machine per update" in fixed.pulumi("preview", "--non-interactive", fails=True)
-    for _ in range(2):  # Without a preview, the first is removed. A repetition takes no further node.
-        assert "replace only one machine per update" in fixed.up(fails=True)
-        assert len(fixed.machines_with("etcd-left")) == 1
+    preview = fixed.pulumi("preview", "--non-interactive", fails=True)
+    assert re.search("`talos-stacks replace cp-1[^`]*`, then `talos-stacks replace cp-2", preview)
+    assert "only one machine per update" in fixed.up(*replacing("cp-1", "cp-2"), fails=True)
+    assert_untouched(fixed.journal()[start:])
 
-    (old,) = fixed.machines_with("deleted")
-    fixed.change("cp-2" if old == "cp-1.1" else "cp-1", image="first")
-    fixed.apply()
-    assert_retired(fixed.journal(), old)
-    assert len(fixed.members()) == 4 and fixed.steps() == {}
+    for name in ("cp-1", "cp-2"):
+        start = len(fixed.journal())
+        fixed.cli("replace", name, "--yes")
+        assert machines_with(fixed.journal()[start:], "deleted") == [f"{name}.1"]
+        assert_retired(fixed.journal()[start:], f"{name}.1")
+    assert_converged(fixed, "cp-1.2", "cp-2.2", "cp-3.1", "worker-1.1")
+
+
+def test_revert_of_a_failed_replacement_erases_nothing(tmp_path):
+    lab = OwnMachines(tmp_path)
+    lab.configure(controlPlanes=1, workers=2)
+    with lab.deployed():
+        lab.change("worker-1", image="second")
+        lab.change("worker-2", address=lab.machines()["cp-1.1"]["address"])  # stands for an exhausted quota
+        lab.up(*replacing("worker-1", "worker-2"), fails=True)
+        assert "worker-1.2" in lab.machines()
+
+        lab.configure(machines={})
+        assert "#keep-a-machine" in lab.up(fails=True)
+
+        exported = json.loads(lab.command(*lab.engine, "stack", "export"))  # the steps of the manual
+        resources = exported["deployment"]["resources"]
+        resources[:] = [entry for entry in resources if entry.get("id") != "worker-1.2"]
+        del next(entry for entry in resources if entry.get("id") == "worker-1.1")["delete"]
+        (tmp_path / "state.json").write_text(json.dumps(exported))
+        lab.pulumi("stack", "import", "--file", str(tmp_path / "state.json"))
+        control.delete_machine("worker-1.2", at=lab.run.socket)
+        lab.apply()
+        assert lab.machines_with("reset") == []
+        assert_converged(lab, "cp-1.1", "worker-1.1", "worker-2.1")

@@ -58,8 +58,11 @@ def test_commands_operate_the_cluster_of_a_program(lab):
     assert "Drained and erased: worker-1" in replaced
     assert lab.members() == {"cp-1": "cp-1.1", "worker-1": "worker-1.2"}
 
-    lab.configure(workers=0, topology={"allowSchedulingOnControlPlanes": True})
+    lab.retire("worker-1")
+    lab.configure(topology={"allowSchedulingOnControlPlanes": True})
     assert "with the ID worker-1.2, is deleted" in flat(lab.cli("up", "--yes"))
+    lab.configure(workers=0)
+    lab.cli("up", "--yes")
     assert [node["name"] for node in json.loads(lab.cli("status", "--output", "json"))["nodes"]] == ["cp-1"]
     assert lab.journal("violation") == []
 

@@ -44,7 +44,8 @@ for name, role in roles.items():
         # A new snapshot is only for new machines. A replacement needs the address of the old machine.
         opts=machine_options(pulumi.ResourceOptions(ignore_changes=["image"], delete_before_replace=True)),
     )
-    nodes.append({"name": name, "role": role, "address": ips[name].ip_address, "machine": server})
+    is_retired = name in config.get_object("retire", [])
+    nodes.append({"name": name, "role": role, "address": ips[name].ip_address, "machine": server, "retire": is_retired})
 
 topology = {**settings, "endpoint": pulumi.Output.concat("https://", api.ipv4, ":6443"), "nodes": nodes}
 cluster = Cluster("main", ClusterArgs(topology, images=images))

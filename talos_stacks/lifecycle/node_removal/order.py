@@ -77,11 +77,10 @@ def require_turn(membership: Mapping[str, Any]) -> None:
     if is_held(_lock(membership)):
         return
     raise OperationError(
-        f"{membership['node']}: Pulumi would delete its machine before it creates the new one, and the cluster cannot"
-        " do without the node now. If the machine has delete_before_replace=True, replace only one machine per update,"
-        " and none that is held, is the only control plane or has the endpoint's address. Otherwise an input of the"
-        " machine is replaced, so give that resource delete_before_replace=False"
-        " (docs/how-to/own-machines.md#replace-a-machine)"
+        f"{membership['node']}: Pulumi would delete its machine before it creates the new one, which would erase the"
+        " node. If a resource that the machine has an input from is replaced, give that resource"
+        " delete_before_replace=False. If Pulumi's autonaming has no random part, give the machine"
+        " delete_before_replace=True (docs/how-to/own-machines.md#replace-a-machine)"
     )
 
 

@@ -14,6 +14,11 @@ from tests.versions import DEFAULT
 PROGRAM = Path(__file__).with_name("own_machines_program.py")
 
 
+def replacing(*names: str) -> list[str]:
+    """Return Pulumi's options that name the machines of these nodes."""
+    return [word for name in names for word in ("--replace", f"**:Machine::{name}")]
+
+
 class OwnMachines(Rehearsal):
     """Three control plane nodes and a worker. The stack file has no cluster, only the settings of ``PROGRAM``."""
 
@@ -35,10 +40,14 @@ class OwnMachines(Rehearsal):
             self.config["own:machines"].setdefault(name, {}).update(settings)
         self.write()
 
-    def apply(self) -> list[Json]:
-        """Run an update that must violate no invariant, and return its journal entries."""
+    def retire(self, name: str) -> None:
+        """Give a node `retire: true`, and drop its machine."""
+        self.configure(retired={name: self.machines()[self.members()[name]]["address"]})
+
+    def apply(self, *replaced: str) -> list[Json]:
+        """Run an update that replaces these nodes and must violate no invariant, and return its journal entries."""
         start = len(self.journal())
-        self.up()
+        self.up(*replacing(*replaced))
         assert self.journal("violation") == []
         return self.journal()[start:]
 

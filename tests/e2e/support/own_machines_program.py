@@ -9,7 +9,8 @@ It reads these keys of the namespace ``own``:
 - ``machines``: settings by node name, or under ``all``. Those in ``INPUTS`` go to the machine. ``disk`` is the image of
   its Disk, and ``node`` has further keys of the node. ``deleteBeforeReplace`` is Pulumi's option, and ``diskFirst`` is
   that option of the Disk. ``options: false`` leaves out ``machine_options``, and ``linked: false`` also the
-  node's ``machine``, which needs a fixed ``address``.
+  node's ``machine``, which needs a fixed ``address``. ``pool`` gives the machine a component as its parent.
+- ``retired``: the address of each node that retires in the update that deletes its machine.
 """
 
 import pulumi
@@ -40,6 +41,8 @@ def create_machine(name, settings):
         opts = pulumi.ResourceOptions(delete_before_replace=settings.get("diskFirst"))
         inputs["disk"] = Disk(name, settings["disk"], opts).id
     opts = pulumi.ResourceOptions(delete_before_replace=settings.get("deleteBeforeReplace"))
+    if settings.get("pool"):
+        opts.parent = pulumi.ComponentResource("own:index:Pool", name)
     if settings["linked"] and settings["options"]:
         opts = talos_stacks.machine_options(opts)
     return Machine(name, inputs, opts)
@@ -52,6 +55,7 @@ overrides = config.get_object("machines") or {}
 defaults = {"image": "first", "size": "small", "linked": True, "options": True, **overrides.get("all", {})}
 roles = {f"cp-{number + 1}": "controlplane" for number in range(config.require_int("controlPlanes"))}
 roles |= {f"worker-{number + 1}": "worker" for number in range(config.require_int("workers"))}
+retired = config.get_object("retired") or {}
 
 nodes = []
 unlinked = []
@@ -60,8 +64,11 @@ for name, role in roles.items():
     if is_cloud:
         folder = f"https://factory.talos.dev/image/{EMPTY_SCHEMATIC}/{settings.get('boots', versions['talos'])}"
         settings["image"] = f"{folder}/nocloud-amd64.raw.xz#{settings['image']}"
-    machine = create_machine(name, settings)
     node = {"name": name, "role": role, **({} if is_cloud else INSTALL_DISK)}
+    if name in retired:
+        nodes.append(node | {"address": retired[name], "retire": True})
+        continue
+    machine = create_machine(name, settings)
     if settings["linked"]:
         node |= {"address": machine.address, "machine": machine}
     else:
