@@ -17,6 +17,7 @@ from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_trial import wait_for_configs
 from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
+from talos_stacks.lifecycle.workload.record import LABELS, TAINTS
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.value_changes import edited_paths
@@ -168,7 +169,9 @@ class Gates(RolloutPart):
     def changed_settings(self, node: Node, config: str) -> frozenset[str]:
         applied = self._state.nodes.get(node.name)
         effects = effects_of_texts(applied.text, config, self._topology.talos_of(node).minor) if applied else ()
-        return frozenset(".".join(map(str, effect.setting[:2])) for effect in effects)
+        paths = [[str(part) for part in effect.setting] for effect in effects]
+        keys = (".".join(path[:3]) for path in paths if ".".join(path[:2]) in (LABELS, TAINTS))
+        return frozenset(".".join(path[:2]) for path in paths).union(keys)
 
     async def wait_for_network(self, node: Node) -> None:
         await self.network.settle(node)

@@ -17,6 +17,7 @@ from tests.memory_cluster.rolling_updates import RollingUpdate
 OPERATOR = "example.net/v1"
 """The API version of every kind that Kubernetes does not have."""
 _VERSIONS = {"Deployment": "apps/v1", "StatefulSet": "apps/v1", "DaemonSet": "apps/v1", "Job": "batch/v1"}
+_CONTROL_PLANE_TAINT = {"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}
 _NO_MATCH = "didn't match Pod's node affinity/selector"
 
 
@@ -131,6 +132,8 @@ class Workloads:
     def reconcile(self):
         for pod in self._bare_pods:
             self._create_sandbox(pod)
+        if self._controllers:
+            self._taint_control_planes()
         for controller in self._controllers:
             if self.is_manager_running:
                 self._control(controller)
@@ -147,6 +150,13 @@ class Workloads:
             if self.is_manager_running and (update := self._updates.get(controller["metadata"]["name"])):
                 update.report()
         self.budgets.reconcile()
+
+    def _taint_control_planes(self):
+        """Let the Nodes show why the scheduler passes over them."""
+        for name, node in self._kubernetes.nodes.items():
+            if name in self._cluster.machines and self._cluster[name].is_control_plane:
+                others = [taint for taint in node["spec"].get("taints", ()) if taint != _CONTROL_PLANE_TAINT]
+                node["spec"]["taints"] = others if self.uses_control_planes else [*others, _CONTROL_PLANE_TAINT]
 
     def _control(self, controller):
         owner, update = _owner(controller), self._updates.get(controller["metadata"]["name"])

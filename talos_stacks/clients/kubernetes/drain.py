@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import Any
@@ -12,6 +12,7 @@ from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
 from talos_stacks.clients.kubernetes.nodes import nodes
 from talos_stacks.clients.kubernetes.objects import Reference, last_warning
+from talos_stacks.clients.kubernetes.placement import CORDON_TAINT, Placement, PlacementChange
 from talos_stacks.clients.kubernetes.pods import (
     Pod,
     describe,
@@ -21,6 +22,7 @@ from talos_stacks.clients.kubernetes.pods import (
     is_probe,
     is_ready,
     is_serving,
+    is_unready,
     is_unschedulable,
     pods_on,
     tolerates,
@@ -32,15 +34,26 @@ _LONGEST_DELAY = 120.0  # seconds
 
 
 class ReplacementError(Exception):
-    """A drain has stopped, because the replacement of a pod fails on a Node that the rollout has changed."""
+    """A drain has stopped, because the replacement of a workload's last ready pod cannot run."""
+
+
+class NoNodeError(ReplacementError):
+    """A drain has stopped, because no Node takes the replacement of a pod."""
 
 
 @dataclass(frozen=True)
 class DrainGuard:
-    """The workloads that have to come back after this drain, and the Nodes that have changed before it."""
+    """What a drain has to know to stop before a workload's last ready pod.
 
-    workloads: Collection[Reference] = ()
+    Attributes:
+        workloads: The workloads that have to come back after this drain, each with its number of ready pods.
+        changed_nodes: The Nodes that have changed before this one.
+        change: The change of this Node. It is None for a repair, which does not wait for room on other Nodes.
+    """
+
+    workloads: Mapping[Reference, int] = field(default_factory=dict)
     changed_nodes: Collection[str] = ()
+    change: PlacementChange | None = None
 
 
 NO_GUARD = DrainGuard()
@@ -50,16 +63,22 @@ NO_GUARD = DrainGuard()
 class _Spared:
     """The pod of a workload that is evicted last."""
 
-    uid: str
+    pod: Pod
     replicas: int
     """How many ready pods the workload had on the Node before the drain."""
     controller: Controller | None = None
     deadline: float | None = None
     """Set once the other pods have been evicted."""
+    is_stranded: bool = False
+    """Its replacement had no Node at the last look, although it is not bound to this one."""
+
+    @property
+    def uid(self) -> str:
+        return str(self.pod["metadata"]["uid"])
 
 
 class LastPods:
-    """The pods that one drain spares for now. It stops only for a replacement that fails on a changed Node.
+    """The pods that a drain spares for now. It stops for a replacement that has no Node, or fails on a changed one.
 
     Kubernetes does not move pods back after a drain, so the replicas of a workload gather on one Node. A new kubeadm
     cluster has both CoreDNS pods on one Node from the start. Without a PodDisruptionBudget, a drain would evict them
@@ -89,50 +108,89 @@ class LastPods:
         Raises ReplacementError.
         """
         ready = _ready_replicas(pods)
+        change = self._guard.change
+        placement = Placement(self._client, self._node, change) if change else None
         if self._spared is None:
             # The highest ordinal stays, because a StatefulSet may start its pods only in order.
             self._spared = {
-                reference: _Spared(max(own, key=_ordinal)["metadata"]["uid"], len(own))
+                reference: _Spared(max(own, key=_ordinal), len(own))
                 for reference, own in ready.items()
-                if len(own) > 1
+                if len(own) > 1 or (placement and reference in self._guard.workloads)
             }
         for reference, spared in list(self._spared.items()):
             uids = [pod["metadata"]["uid"] for pod in ready.get(reference, ())]
             if uids == [spared.uid] and spared.deadline is None:
                 spared.deadline = self._clock() + self._longest_delay
-            if spared.uid not in uids or not await self._is_needed(reference, spared, uids):
+            if spared.uid not in uids or not await self._is_needed(reference, spared, uids, placement):
                 del self._spared[reference]
         return {
             spared.uid: f"it stays until {reference} has another ready pod"
             for reference, spared in self._spared.items()
         }
 
-    async def _is_needed(self, reference: Reference, spared: _Spared, leaving: Sequence[str]) -> bool:
+    async def _is_needed(
+        self, reference: Reference, spared: _Spared, leaving: Sequence[str], placement: Placement | None
+    ) -> bool:
         try:
-            if spared.controller is None:  # Its count saves listing the pods of a large workload.
-                controller = await self._controllers.get(reference)
-                if controller is None or controller.reported_ready > spared.replicas:
-                    return False
-                spared.controller = controller
-            listed = [pod async for pod in self._controllers.pods(reference, spared.controller.selector)]
+            others = await self._find_other_pods(reference, spared, leaving, placement)
+            if others is None:
+                return False
+            is_guarded = reference in self._guard.workloads
+            spared.is_stranded = bool(
+                is_guarded and placement and await self._is_stranded(reference, spared, others, placement)
+            )
         except KubernetesError as error:
-            return self._can_wait(reference, spared, f"its other pods cannot be read: {error.message}")
-        others = [pod for pod in listed if is_active(pod) and pod["metadata"]["uid"] not in leaving]
-        if any(map(is_serving, others)):
-            return False
-        if spared.deadline is not None and self._clock() >= spared.deadline and reference in self._guard.workloads:
+            reason = f"its other pods cannot be read: {error.message}"
+            return spared.is_stranded or self._can_wait(reference, spared, reason)
+        is_late = spared.deadline is not None and self._clock() >= spared.deadline
+        if spared.is_stranded and is_late:
+            reason = next(map(describe, filter(is_unschedulable, others)), "no other Node accepts that pod")
+            raise NoNodeError(f"{self._describe_stop(reference)} cannot be scheduled: {reason}")
+        if spared.is_stranded or spared.replicas == 1:  # A single pod gets its replacement only once it is evicted.
+            return spared.is_stranded
+        if is_late and is_guarded:
             await self._reject_failure(reference, others)
         reason = describe(others[0]) if others else "it has no other pod"
-        is_hopeless = bool(others) and all(map(is_unschedulable, others))
-        return self._can_wait(reference, spared, reason, is_hopeless=is_hopeless)
+        return self._can_wait(reference, spared, reason, is_hopeless=_are_unschedulable(others))
+
+    async def _find_other_pods(
+        self, reference: Reference, spared: _Spared, leaving: Sequence[str], placement: Placement | None
+    ) -> Sequence[Pod] | None:
+        """Return the workload's pods that are not leaving, or None if it can do without the spared one."""
+        is_only_replica = spared.replicas == self._guard.workloads.get(reference) == 1
+        if is_only_replica and placement and await placement.has_node_for(spared.pod):
+            return None  # This saves two requests for each of the many small workloads.
+        if spared.controller is None:  # Its count saves listing the pods of a large workload.
+            controller = await self._controllers.get(reference)
+            if controller is None or controller.reported_ready > spared.replicas:
+                return None
+            spared.controller = controller
+        listed = [pod async for pod in self._controllers.pods(reference, spared.controller.selector)]
+        others = [pod for pod in listed if is_active(pod) and pod["metadata"]["uid"] not in leaving]
+        return None if any(map(is_serving, others)) else others
+
+    async def _is_stranded(
+        self, reference: Reference, spared: _Spared, others: Sequence[Pod], placement: Placement
+    ) -> bool:
+        """The scheduler has judged the other pods if they replace ready ones. Otherwise the Nodes have to tell."""
+        has_replacements = spared.replicas > 1 or self._guard.workloads[reference] > 1
+        if has_replacements and others:
+            has_no_node = _are_unschedulable(others)
+        else:
+            has_no_node = spared.replicas == 1 and not await placement.has_node_for(spared.pod)
+        template = (spared.controller.spec.get("template") or {}) if spared.controller else {}
+        names_node = bool((template.get("spec") or {}).get("nodeName"))
+        return has_no_node and not names_node and not await placement.is_bound(spared.pod)
+
+    def _describe_stop(self, reference: Reference) -> str:
+        return f"{self._node}: the drain has stopped before the last ready pod of {reference}, because its replacement"
 
     async def _reject_failure(self, reference: Reference, replacements: Sequence[Pod]) -> None:
         """A pod that is only slow, or waits for the volume of the spared pod, is no evidence against its Node."""
         for pod in replacements:
             if pod["spec"].get("nodeName") in self._guard.changed_nodes and await self._cannot_run(pod):
                 raise ReplacementError(
-                    f"{self._node}: the drain has stopped before the last ready pod of {reference}, because its"
-                    f" replacement does not run on a node that has just changed: {describe(pod)}"
+                    f"{self._describe_stop(reference)} does not run on a node that has just changed: {describe(pod)}"
                 )
 
     async def _cannot_run(self, pod: Pod) -> bool:
@@ -151,6 +209,10 @@ class LastPods:
         return False
 
 
+def _are_unschedulable(pods: Sequence[Pod]) -> bool:
+    return bool(pods) and all(map(is_unschedulable, pods))
+
+
 def _ready_replicas(pods: Sequence[Pod]) -> dict[Reference, list[Pod]]:
     replicas: dict[Reference, list[Pod]] = defaultdict(list)
     for pod in filter(is_serving, pods):
@@ -165,9 +227,7 @@ def _ordinal(pod: Pod) -> tuple[int, str]:
     return len(name), name
 
 
-FindWorkloads = Callable[[], Awaitable[Set[Reference]]]
 _MIRROR = "kubernetes.io/config.mirror"
-_CORDON_TAINT = "node.kubernetes.io/unschedulable"
 _REPEAT_INTERVAL = 30.0
 """Seconds after which an unchanged progress line is repeated."""
 _TERMINATING = "terminating"
@@ -228,6 +288,7 @@ class _Targets:
         self._pods: set[EvictedPod] = set()
         self._workloads: set[tuple[str, str, str]] = set()
         self._is_first_listing = True
+        self._seen_ready: set[str] = set()  # by UID
 
     def select(self, listed: Iterable[Mapping[str, Any]]) -> list[EvictedPod]:
         """Return the listed pods that have to leave the Node."""
@@ -237,14 +298,20 @@ class _Targets:
             labels = (metadata.get("labels") or {}).items()
             hint = next((_OPERATOR_HINTS[label] for label in labels if label in _OPERATOR_HINTS), _HINT)
             pod = EvictedPod(metadata["namespace"], metadata["name"], metadata.get("uid", ""), hint)
+            if not is_unready(item):
+                self._seen_ready.add(pod.uid)
             workload = _workload(metadata)
-            stays = tolerates(item["spec"], _CORDON_TAINT, "", "NoSchedule") or workload in self._workloads
+            stays = tolerates(item["spec"], CORDON_TAINT, "", "NoSchedule") or workload in self._workloads
             if self._is_first_listing or pod in self._pods or not stays:
                 self._pods.add(pod)
                 self._workloads.add(workload)
                 selected.append(pod)
         self._is_first_listing = False
         return selected
+
+    def is_broken(self, pod: Pod) -> bool:
+        """Return whether a listed pod is down for a reason that is older than the drain, or that no wait ends."""
+        return pod["metadata"].get("uid", "") not in self._seen_ready or (not is_ready(pod) and is_failing(pod))
 
     def hints(self, names: Collection[str]) -> list[str]:
         """Return the distinct hints for the pods with these names."""
@@ -259,23 +326,22 @@ async def drain(
     report: Callable[[str], None] = lambda _: None,
     pause: float = _POLL_INTERVAL,
     guard: DrainGuard = NO_GUARD,
-    find_damaged: FindWorkloads | None = None,
 ) -> None:
     """Evict the pods of a cordoned Node and wait until they are gone. Times are in seconds. Raises DrainError.
 
     DaemonSet pods, static pods and finished pods stay, as do pods that are scheduled in spite of the cordon.
     An eviction that a budget, a webhook or a busy API server rejects is retried until the timeout.
     The last ready pod of a workload waits for a replacement, and that time does not count.
-    Raises ReplacementError if that replacement fails on a Node that the ``guard`` names.
-    A crashing pod, or an unready one of a damaged workload, stays if its eviction is rejected. A used-up budget
-    protects it (pkg/registry/core/pod/storage/eviction.go), so the damage would block its own repair.
+    Raises ReplacementError if that replacement has no Node, or fails on a Node that the ``guard`` names.
+    A pod that crashes, or has not been ready since the drain began, stays if its eviction is rejected. A used-up budget
+    protects it (pkg/registry/core/pod/storage/eviction.go), so a broken application would block its own repair.
     """
     clock = asyncio.get_running_loop().time
     start, last_line, targets = clock(), "", _Targets()
     reported = counted_from = start
     last_pods = LastPods(client, node, timeout, report, guard)
     while True:
-        remaining = await _evict_all(client, node, targets, last_pods, find_damaged)
+        remaining = await _evict_all(client, node, targets, last_pods)
         if last_pods.is_waiting:
             counted_from = clock()
         if not remaining:
@@ -301,9 +367,7 @@ async def has_workload_pods(client: Client, node: str) -> bool:
     return any(pod["metadata"]["namespace"] != "kube-system" for pod in await pods_to_evict(client, node))
 
 
-async def _evict_all(
-    client: Client, node: str, targets: _Targets, last_pods: LastPods, find_damaged: FindWorkloads | None
-) -> dict[str, str]:
+async def _evict_all(client: Client, node: str, targets: _Targets, last_pods: LastPods) -> dict[str, str]:
     """Request the evictions once. Return the remaining pods, each with the reason why it is still there."""
     try:
         listed = await pods_to_evict(client, node)
@@ -319,13 +383,8 @@ async def _evict_all(
     results = await asyncio.gather(*map(evict, pods))
     remaining = {pod.uid: reason for pod, reason in zip(pods, results, strict=True) if reason}
     rejected = {uid for uid, reason in remaining.items() if reason != _TERMINATING}
-    unready = [item for item in listed if item["metadata"].get("uid") in rejected and not is_ready(item)]
-    damaged: Set[Reference] = set()
-    if unready and find_damaged:
-        with contextlib.suppress(KubernetesError):
-            damaged = await find_damaged()
-    for item in unready:
-        if is_failing(item) or not damaged.isdisjoint(controllers_of(item)):
+    for item in listed:
+        if item["metadata"].get("uid") in rejected and targets.is_broken(item):
             del remaining[item["metadata"]["uid"]]
     return {str(pod): remaining[pod.uid] for pod in pods if pod.uid in remaining}
 

@@ -43,6 +43,8 @@ class Node:
     resource_version: str | None = field(default=None, compare=False)
     own_labels: frozenset[str] = frozenset()
     """The keys of the labels that have no other field manager than ours."""
+    resources: frozenset[str] = frozenset()
+    """The names of the resources that the Node offers to pods."""
 
     @classmethod
     def of(cls, found: Mapping[str, Any]) -> "Node":
@@ -65,6 +67,7 @@ class Node:
             tuple(spec.get("taints") or ()),
             metadata.get("resourceVersion"),
             _own_labels(metadata),
+            frozenset(name for name, amount in (status.get("allocatable") or {}).items() if amount != "0"),
         )
 
     @property

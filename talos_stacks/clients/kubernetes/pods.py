@@ -4,7 +4,7 @@ import asyncio
 import math
 import re
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
 from typing import Any
@@ -61,6 +61,11 @@ def failure(pod: Pod) -> str:
 
 def is_ready(pod: Pod) -> bool:
     return _condition(pod, "Ready").get("status") == "True"
+
+
+def is_unready(pod: Pod) -> bool:
+    """Return whether a pod is reported as not ready. One without a status is neither."""
+    return _condition(pod, "Ready").get("status") == "False"
 
 
 def is_serving(pod: Pod) -> bool:
@@ -157,6 +162,7 @@ def _with_message(state: Mapping[str, Any]) -> str:
 
 _HOSTNAME = "kubernetes.io/hostname"
 _NAME_FIELD = "metadata.name"
+_REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 _TRANSIENT_TAINTS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/", "node.cilium.io/")
 """The prefixes of the taints that say that a Node does not work yet, and not that it is reserved for other pods."""
 
@@ -170,12 +176,27 @@ def is_meant_for(spec: Object, node: Node) -> bool:
         return False
     if spec.get("nodeName") not in (None, "", node.name):
         return False
-    labels = {**node.labels, _NAME_FIELD: node.name}
-    terms = _required_terms(spec)
-    if terms and not any(term and all(_matches(item, labels) for item in term) for term in terms):
+    if not meets_terms(node, _required_affinity(spec)):
         return False
     taints = [taint for taint in node.taints if not taint[0].startswith(_TRANSIENT_TAINTS)]
     return all(effect == "PreferNoSchedule" or tolerates(spec, key, value, effect) for key, value, effect in taints)
+
+
+def meets_terms(node: Node, selector: Object) -> bool:
+    """Return whether a Node meets the required node affinity of a pod or a volume. An empty one allows every Node."""
+    labels, terms = {**node.labels, _NAME_FIELD: node.name}, _terms_of(selector)
+    return not terms or any(term and all(_matches(item, labels) for item in term) for term in terms)
+
+
+def without_labels(spec: Object, keys: Collection[str]) -> Object:
+    """Return a pod spec that requires nothing of the Node labels with these keys."""
+    any_node = {"key": _NAME_FIELD, "operator": "Exists"}
+    terms = [
+        {"matchExpressions": [any_node if item["key"] in keys else item for item in term]}
+        for term in _terms_of(_required_affinity(spec))
+    ]
+    selector = {key: value for key, value in (spec.get("nodeSelector") or {}).items() if key not in keys}
+    return {**spec, "nodeSelector": selector, "affinity": {"nodeAffinity": {_REQUIRED: {"nodeSelectorTerms": terms}}}}
 
 
 def tolerates(spec: Object, key: str, value: str, effect: str) -> bool:
@@ -189,13 +210,16 @@ def is_pinned(spec: Object) -> bool:
         is_name = requirement["key"] in (_HOSTNAME, _NAME_FIELD)
         return is_name and requirement["operator"] == "In" and len(requirement["values"]) == 1
 
-    terms = _required_terms(spec)
+    terms = _terms_of(_required_affinity(spec))
     return _HOSTNAME in (spec.get("nodeSelector") or {}) or (len(terms) == 1 and any(map(names_one_node, terms[0])))
 
 
-def _required_terms(spec: Object) -> list[Sequence[Object]]:
-    affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
-    terms = (affinity.get("requiredDuringSchedulingIgnoredDuringExecution") or {}).get("nodeSelectorTerms") or ()
+def _required_affinity(spec: Object) -> Object:
+    return ((spec.get("affinity") or {}).get("nodeAffinity") or {}).get(_REQUIRED) or {}
+
+
+def _terms_of(selector: Object) -> list[Sequence[Object]]:
+    terms = selector.get("nodeSelectorTerms") or ()
     return [(*term.get("matchExpressions", ()), *term.get("matchFields", ())) for term in terms]
 
 

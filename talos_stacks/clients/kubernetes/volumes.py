@@ -46,15 +46,19 @@ async def local_volumes(client: Client, node: Node) -> list[str]:
 
 async def has_local_volume(client: Client, node: Node, pod: Pod) -> bool:
     """Return whether a pod claims a PersistentVolume whose data is on a Node. Raises KubernetesError."""
+    return any(is_stored_on(spec, node.name, node.labels) for spec in await claimed_volumes(client, pod))
+
+
+async def claimed_volumes(client: Client, pod: Pod) -> list[Mapping[str, Any]]:
+    """Return the spec of each PersistentVolume that a pod claims. Raises KubernetesError."""
     claims = f"/api/v1/namespaces/{pod['metadata']['namespace']}/persistentvolumeclaims"
+    specs: list[Mapping[str, Any]] = []
     for volume in pod["spec"].get("volumes") or ():
         if claim := volume.get("persistentVolumeClaim", {}).get("claimName"):
             with unless_not_found():
-                name = (await client.get(f"{claims}/{claim}"))["spec"].get("volumeName")
-                spec = (await client.get(f"/api/v1/persistentvolumes/{name}"))["spec"] if name else {}
-                if is_stored_on(spec, node.name, node.labels):
-                    return True
-    return False
+                if name := (await client.get(f"{claims}/{claim}"))["spec"].get("volumeName"):
+                    specs.append((await client.get(f"/api/v1/persistentvolumes/{name}"))["spec"])
+    return specs
 
 
 def is_below(path: str, parents: Collection[str]) -> bool:

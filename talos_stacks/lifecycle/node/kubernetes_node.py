@@ -12,11 +12,13 @@ from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError,
 from talos_stacks.clients.kubernetes.drain import (
     NO_GUARD,
     DrainGuard,
+    NoNodeError,
     ReplacementError,
     has_workload_pods,
     is_unmanaged,
     pods_to_evict,
 )
+from talos_stacks.clients.kubernetes.placement import PlacementChange
 from talos_stacks.clients.kubernetes.pods import delete_daemon_pods_at
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
@@ -45,7 +47,7 @@ from talos_stacks.lifecycle.workload import store
 from talos_stacks.lifecycle.workload.longhorn import ErasedDiskWatch, find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.lifecycle.workload.presets import find_checks
 from talos_stacks.lifecycle.workload.probe import WorkloadProbe
-from talos_stacks.lifecycle.workload.record import RecoveryRecord
+from talos_stacks.lifecycle.workload.record import LABELS, TAINTS, RecoveryRecord
 from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.state.report import ProgramReport, send
 
@@ -61,6 +63,10 @@ _TALOS_DRAIN = 300.0
 """Seconds for which Talos drains a Node itself, in the legacy Upgrade call and in a graceful reset."""
 _DETACH_TIMEOUT = 120.0
 """The most seconds to wait for CSI volumes to detach after a drain."""
+_NO_NODE_HINT = (
+    "make room on another node, uncordon or add one, or correct the labels and taints that keep the pod away, and run"
+    f" the command again; to accept the downtime, scale the workload to zero or set {SKIP}=1"
+)
 WORKLOAD_BACKOFF = Backoff(first=0.25, factor=1.2, longest=5.0)
 """A poll of the health checks can list thousands of objects."""
 
@@ -107,17 +113,20 @@ class MachineNode:
 
         await self._with_retries(annotate, wait_options)
 
-    async def drain(self) -> None:
+    async def drain(self, *, is_repair: bool = False) -> None:
         """Cordon and drain the Node, and take it out of load balancers. Call this inside ``uncordon_on_error``.
 
-        If pods remain after the timeout, raise DrainError unless the stack file says to continue.
+        If pods remain after the timeout, raise DrainError unless the stack file says to continue. A repair evicts the
+        last ready pod of a workload even if no other Node has room for it.
         """
         report = self._wait_options.report
         if not self._task.drain_timeout and not self._has_pods_left:
             warn(report, f"{label(self._task.machine)}: goes down without a drain, because rollout.drain.timeout is 0")
         self._has_pods_left = not self._task.drain_timeout
         try:
-            await self._cordon_and_drain()
+            await self._cordon_and_drain(is_repair=is_repair)
+        except NoNodeError as error:
+            raise OperationError(f"{error}; {_NO_NODE_HINT}") from None
         except ReplacementError as error:
             hint = f"fix the cause or revert the change, and run the command again; to evict the pod, set {SKIP}=1"
             raise OperationError(f"{error}; {hint}") from None
@@ -225,7 +234,7 @@ class MachineNode:
     def describe_leftover_cordon(self, error: Exception) -> str:
         return f"{self._task.machine.name}: may still be cordoned ({error}); run `talos-stacks up`"
 
-    async def _cordon_and_drain(self) -> None:
+    async def _cordon_and_drain(self, *, is_repair: bool) -> None:
         async def cordon(client: Client) -> tuple[Client, Node]:
             node = await self._require_node(client)
             if not node.unschedulable:
@@ -245,8 +254,8 @@ class MachineNode:
             return
         for _ in range(_DRAINS):
             timeout, report = self._task.drain_timeout, self._wait_options.report
-            guard, listed = await self._read_guard(), partial(store.find_listed_workloads, client)
-            await drain(client, node.name, timeout=timeout, report=report, guard=guard, find_damaged=listed)
+            guard = await self._read_guard(is_repair=is_repair)
+            await drain(client, node.name, timeout=timeout, report=report, guard=guard)
             await self._leave_load_balancers(node)
             await self._wait_for_detach(client, node.name)
             client, node = await self._with_retries(cordon)
@@ -276,14 +285,20 @@ class MachineNode:
             self._wait_options.report(progress.wait(machine, f"the load balancers to remove it ({remaining:.0f} s)"))
             await asyncio.sleep(remaining)
 
-    async def _read_guard(self) -> DrainGuard:
+    async def _read_guard(self, *, is_repair: bool) -> DrainGuard:
         """The workload check has just written this node's record, possibly in another process."""
         if is_skipped() or not self._task.health_checks.workloads.is_enabled:
             return NO_GUARD
         records = await self._with_retries(store.read)
         if (record := records.get(self._task.machine.name)) is None:
             return NO_GUARD
-        return DrainGuard({baseline.controller for baseline in record.baselines}, record.nodes_changed_before)
+        workloads = {baseline.controller: baseline.ready for baseline in record.baselines}
+        # While a workload has failed, the check lets a node go only if that may be the repair.
+        if is_repair or any(other.has_failed for other in records.values()):
+            return DrainGuard(workloads, record.nodes_changed_before)
+        labels, taints = record.changed_keys(LABELS), record.changed_keys(TAINTS)
+        change = PlacementChange(labels=labels, taints=taints, is_final=record.machine is None, cordon=CORDON)
+        return DrainGuard(workloads, record.nodes_changed_before, change)
 
     async def _wait_for_detach(self, client: Client, name: str) -> None:
         """Let the CSI volumes detach, so that their pods can start elsewhere while the node is down.

@@ -239,7 +239,7 @@ class NodeOutage:
             await self.node.require_controllers()
         if disruption in _ERASURES and not self.gates.recovery.is_required(self._machine):
             await self._note_workloads(disruption)
-        await self.node.drain()
+        await self.node.drain(is_repair=not is_ready or disruption in (Disruption.REJOIN, Disruption.ROLLBACK))
         if disruption in _ERASURES:
             await self.node.require_other_replicas(kept=kept)
 

@@ -13,6 +13,8 @@ from talos_stacks.lifecycle.workload.baseline import Baseline
 
 _MAX_BYTES = 24_000
 """The records of all nodes share one ConfigMap."""
+LABELS, TAINTS = "machine.nodeLabels", "machine.nodeTaints"
+"""For these settings, a record also has each changed key, as in machine.nodeLabels.pool."""
 UNPLANNED = "other"
 """The kind of a step that nothing reverts, such as a plain reboot."""
 EARLIER = "earlier"
@@ -94,6 +96,10 @@ class RecoveryRecord:
     def requires(self, controller: Reference) -> int:
         """Return how many ready pods a workload has to have, or 0 if the record does not list it."""
         return next((baseline.ready for baseline in self.baselines if baseline.controller == controller), 0)
+
+    def changed_keys(self, setting: str) -> set[str]:
+        """Return the keys that the change has touched in `LABELS` or `TAINTS`."""
+        return {name.removeprefix(f"{setting}.") for name in self.settings if name.startswith(f"{setting}.")}
 
     def has_taken(self, name: str, kind: str) -> bool:
         return any(step.name == name and step.kind == kind for step in self.steps)

@@ -12,7 +12,6 @@ from dataclasses import replace
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data, update_key
-from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.core.formats.records import former_workload_records
 from talos_stacks.lifecycle.workload.record import RecoveryRecord, parse_record
 
@@ -63,11 +62,6 @@ async def update(api: Client, name: str, change: Callable[[RecoveryRecord | None
 
 async def remove(api: Client, name: str) -> None:
     await update(api, name, lambda _: None)
-
-
-async def find_listed_workloads(api: Client) -> set[Reference]:
-    """Return the workloads in all records."""
-    return {baseline.controller for record in (await read(api)).values() for baseline in record.baselines}
 
 
 def _former_records(node: Node) -> Sequence[RecoveryRecord]:

@@ -3,19 +3,22 @@
 import pytest
 
 from talos_stacks.clients.kubernetes import DrainError, drain
-from talos_stacks.clients.kubernetes.drain import NO_GUARD, DrainGuard, ReplacementError
+from talos_stacks.clients.kubernetes.drain import NO_GUARD, DrainGuard, NoNodeError, ReplacementError
 from talos_stacks.clients.kubernetes.objects import Reference
+from talos_stacks.clients.kubernetes.placement import PlacementChange
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import HttpError
 
-GUARD = DrainGuard([Reference("Deployment", "default", "shop", "apps")], ["w2"])
+SHOP = Reference("Deployment", "default", "shop", "apps")
+GUARD = DrainGuard({SHOP: 2}, ["w2"])
+POOL = {"pool": "web"}
 
 
-def gather_on_w1(memory, kind="Deployment", replicas=2):
+def gather_on_w1(memory, kind="Deployment", replicas=2, **pod_spec):
     """Add a workload whose pods are all on w1, and take ten seconds to start elsewhere."""
     memory.kubernetes.cordon("w2")
-    shop = memory.workloads.add("shop", kind, replicas, one_per_node=False)
+    shop = memory.workloads.add("shop", kind, replicas, one_per_node=False, **pod_spec)
     memory.kubernetes.uncordon("w2")
     assert memory.workloads.ready_on(shop) == ["w1"] * replicas
     memory.workloads.start_seconds = 10
@@ -65,7 +68,7 @@ async def test_single_replica_is_not_delayed(memory):
     assert memory.warnings == []
 
 
-async def test_replacement_that_fits_nowhere_causes_a_warning_and_no_delay(memory):
+async def test_repair_only_warns_about_a_replacement_that_fits_nowhere(memory):
     shop = gather_on_w1(memory)
     memory.kubernetes.cordon("w2")
     _, seconds = await drain_w1(memory, shop)
@@ -73,6 +76,149 @@ async def test_replacement_that_fits_nowhere_causes_a_warning_and_no_delay(memor
     (warning,) = memory.warnings
     assert "no longer sparing the last ready pod of Deployment default/shop" in warning
     assert "is not scheduled: Unschedulable" in warning
+
+
+def guard_of(replicas, **change):
+    return DrainGuard({SHOP: replicas}, change=PlacementChange(cordon="ours", **change))
+
+
+def selecting(memory, replicas, w2=None):
+    """Add a workload that selects a label, which only w1 has by default."""
+    memory.workloads.label("w1", **POOL)
+    memory.workloads.label("w2", **w2 or {})
+    return gather_on_w1(memory, replicas=replicas, nodeSelector=POOL)
+
+
+async def assert_stops(memory, shop, guard):
+    with pytest.raises(NoNodeError, match="last ready pod of Deployment default/shop"):
+        await start_drain(memory, 30, guard)
+    assert memory.workloads.ready_on(shop) == ["w1"]
+
+
+async def assert_evicts_at_once(memory, shop, guard):
+    start = memory.clock.now
+    await start_drain(memory, 30, guard)
+    assert "w1" not in memory.workloads.ready_on(shop)
+    assert memory.clock.now - start < 5
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_last_pod_stays_if_the_change_has_taken_its_label_from_the_other_nodes(memory, replicas):
+    await assert_stops(memory, selecting(memory, replicas, {"pool": "wbe"}), guard_of(replicas, labels={"pool"}))
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_last_pod_stays_if_the_other_node_is_cordoned(memory, replicas):
+    shop = gather_on_w1(memory, replicas=replicas)
+    memory.kubernetes.cordon("w2")
+    await assert_stops(memory, shop, guard_of(replicas))
+
+
+async def test_last_pod_stays_if_the_other_node_is_full_and_also_in_a_repeated_drain(memory):
+    shop = gather_on_w1(memory)
+    memory.workloads.capacity = 0
+    await assert_stops(memory, shop, guard_of(2))
+    await assert_stops(memory, shop, guard_of(2))
+
+
+async def test_drain_continues_once_the_replacement_gets_room(memory):
+    shop = gather_on_w1(memory)
+    memory.workloads.capacity = 0
+    memory.clock.later(10, lambda: setattr(memory.workloads, "capacity", 10))
+    await start_drain(memory, 30, guard_of(2))
+    assert memory.workloads.ready_on(shop) == ["w2"]
+
+
+async def test_pod_without_a_node_stays_while_the_nodes_cannot_be_read(memory):
+    shop = gather_on_w1(memory)
+    memory.workloads.capacity = 0
+    memory.clock.later(10, lambda: memory.fail("list nodes", HttpError(503)))
+    with pytest.raises(DrainError):
+        await start_drain(memory, 30, guard_of(2))
+    assert memory.workloads.ready_on(shop) == ["w1"]
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_last_pod_stays_if_its_only_node_retires(memory, replicas):
+    await assert_stops(memory, selecting(memory, replicas), guard_of(replicas, is_final=True))
+
+
+@pytest.mark.parametrize("is_corrected", [False, True])
+async def test_last_pod_that_its_own_node_would_reject_stays_unless_the_change_corrects_that(memory, is_corrected):
+    shop = selecting(memory, 2)
+    memory.workloads.label("w1")
+    check = assert_evicts_at_once if is_corrected else assert_stops
+    await check(memory, shop, guard_of(2, labels={"pool"} if is_corrected else ()))
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_pod_that_only_its_own_node_suits_is_evicted(memory, replicas):
+    await assert_evicts_at_once(memory, selecting(memory, replicas), guard_of(replicas, labels={"other"}))
+
+
+@pytest.mark.parametrize("is_changed", [False, True])
+async def test_taint_of_the_other_node_binds_a_pod_unless_the_change_brings_it(memory, is_changed):
+    shop = gather_on_w1(memory)
+    memory.workloads.capacity = 0
+    memory.kubernetes.nodes["w2"]["spec"]["taints"] = [{"key": "reserved", "effect": "NoSchedule"}]
+    check = assert_stops if is_changed else assert_evicts_at_once
+    await check(memory, shop, guard_of(2, taints={"reserved"} if is_changed else ()))
+
+
+@pytest.mark.parametrize("is_changed", [False, True])
+async def test_node_affinity_binds_a_pod_unless_the_change_touches_its_label(memory, is_changed):
+    term = {"matchExpressions": [{"key": "pool", "operator": "In", "values": ["web"]}]}
+    required = {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}
+    memory.workloads.label("w1", **POOL)
+    shop = gather_on_w1(memory, affinity={"nodeAffinity": required})
+    memory.workloads.capacity = 0
+    check = assert_stops if is_changed else assert_evicts_at_once
+    await check(memory, shop, guard_of(2, labels={"pool"} if is_changed else ()))
+
+
+def in_zone(memory):
+    volume = memory.workloads.add_local_volume("w1")
+    term = {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}
+    spec = {"csi": {}, "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}}}
+    memory.kubernetes.objects["persistentvolumes"]["data-w1"]["spec"] = spec
+    memory.workloads.label("w1", zone="a")
+    return {"volumes": [volume]}
+
+
+BONDS = {
+    "name": lambda _: {"nodeSelector": {"kubernetes.io/hostname": "w1"}},
+    "local volume": lambda memory: {"volumes": [memory.workloads.add_local_volume("w1")]},
+    "volume in a zone": in_zone,
+    "device": lambda _: {"containers": [{"name": "app", "resources": {"limits": {"example.net/gpu": "1"}}}]},
+    "resource claim": lambda _: {"resourceClaims": [{"name": "gpu"}]},
+    "other pod": lambda _: {"affinity": {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [{}]}}},
+}
+
+
+@pytest.mark.parametrize("bond", BONDS)
+async def test_pod_that_is_bound_to_the_node_is_evicted(memory, bond):
+    shop = gather_on_w1(memory, **BONDS[bond](memory))
+    memory.workloads.capacity = 0
+    await assert_evicts_at_once(memory, shop, guard_of(2))
+
+
+@pytest.mark.parametrize("other", ["absent", "not ready", "in the batch"])
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_pod_of_the_only_working_worker_is_evicted(memory, other, replicas):
+    shop = gather_on_w1(memory, replicas=replicas)
+    memory.kubernetes.cordon("w2", *["ours"] if other == "in the batch" else [])
+    if other == "absent":
+        del memory.kubernetes.nodes["w2"]
+    elif other == "not ready":
+        memory.kubernetes.set_ready("w2", "Unknown")
+    await assert_evicts_at_once(memory, shop, guard_of(replicas))
+
+
+async def test_pod_that_never_had_a_node_says_nothing_about_the_replacement_of_the_ready_one(memory):
+    shop = gather_on_w1(memory, replicas=1)
+    memory.workloads.capacity = 0
+    memory.workloads.update(shop, replicas=2)
+    await assert_evicts_at_once(memory, shop, guard_of(1))
 
 
 @pytest.mark.parametrize(("timeout", "delay"), [(300, 120), (30, 30)])
@@ -117,7 +263,7 @@ async def test_drain_does_not_stop_for_a_replacement_that_gets_its_sandbox_late(
 async def test_drain_stops_only_for_a_checked_workload_on_a_changed_node(memory, name, changed):
     shop = gather_on_w1(memory)
     memory.workloads.broken["w2"] = "no sandbox"
-    await start_drain(memory, 30, DrainGuard([Reference("Deployment", "default", name, "apps")], [changed]))
+    await start_drain(memory, 30, DrainGuard({Reference("Deployment", "default", name, "apps"): 2}, [changed]))
     assert memory.workloads.ready_on(shop) == []
 
 

@@ -1,6 +1,7 @@
 """The three promises of the workload check, through the hooks of an update. tests/promises searches for more cases."""
 
 import json
+from functools import partial
 from unittest.mock import AsyncMock
 
 import pytest
@@ -11,11 +12,13 @@ from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.components.rollout.workload_updates import reboot, rolling_reboot, update
 from tests.lifecycle.node.outages import NEW_VERSION
+from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.machine import VERSION
 
 pytestmark = pytest.mark.slow
 
 SYSCTL = "machine: {sysctls: {vm.swappiness: '11'}}"
+MISSPELLED_LABEL = "machine: {nodeLabels: {pool: wbe}}"
 OTHER_REBOOT = "machine: {env: {SITE: south}}"
 
 
@@ -135,6 +138,50 @@ async def test_drain_keeps_the_last_pod_if_its_replacement_fails_on_a_changed_no
     assert "w2 was not changed" in (error := await update(stack, step, "w2"))
     assert "revert the last change of w1" in error
     assert (with_change(memory), memory.workloads.ready_on(db), memory.kubernetes.cordoned) == (["w1"], ["w2"], [])
+
+
+def deploy_pool(stack, workers, replicas):
+    """Add an application that selects a label. A worker loses that label when it boots with a misspelled one."""
+    memory = stack.deploy(workers=workers)
+    memory.max_calls = 20_000
+    names = [worker.name for worker in memory.workers]
+    for name in names:
+        memory.workloads.label(name, pool="web")
+        memory.after(f"Reboot {name}", partial(relabel, memory, name), times=ALWAYS)
+    return (
+        memory,
+        names,
+        memory.workloads.add("shop", replicas=replicas, one_per_node=False, nodeSelector={"pool": "web"}),
+    )
+
+
+def relabel(memory, name):
+    memory.workloads.label(name, pool="wbe" if "wbe" in memory[name].config else "web")
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_last_drain_keeps_the_application_if_the_change_has_made_the_other_nodes_unfit(stack, replicas):
+    memory, names, shop = deploy_pool(stack, 2, replicas)
+    counts, rollout = [], {"drain": {"timeout": 3}}
+    memory.after("evict", lambda: counts.append(len(memory.workloads.ready_on(shop))), times=ALWAYS)
+    for pending in (names, ["w2"]):  # The repetition does not know that w1 has changed.
+        stack.start_update(NEEDS_REBOOT, MISSPELLED_LABEL, rollout=rollout)
+        error = await update(stack, stack.apply_config, *pending)
+        assert "w2: the drain has stopped before the last ready pod of Deployment default/shop" in error
+        assert "correct the labels" in error
+        assert (rebooted(memory), memory.workloads.ready_on(shop)) == (["w1"], ["w2"] * replicas)
+    assert 0 not in counts
+    stack.start_update(rollout=rollout)
+    assert await update(stack, stack.apply_config, "w1") == ""
+    assert (with_change(memory), records(memory)) == ([], [])
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_only_worker_changes_although_its_pods_have_nowhere_to_go(stack, replicas):
+    memory, names, shop = deploy_pool(stack, 1, replicas)
+    stack.start_update(NEEDS_REBOOT, "machine: {nodeLabels: {pool: web}}")
+    assert await update(stack, stack.apply_config, *names) == ""
+    assert (rebooted(memory), memory.workloads.ready_on(shop)) == (["w1"], ["w1"] * replicas)
 
 
 async def test_skipped_check_lets_the_drain_evict_the_last_pod(stack, monkeypatch):

@@ -9,7 +9,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
 from tests.lifecycle.node.outages import raise_alarm, refusal, run
-from tests.lifecycle.workload.workloads import add_shop, damage, join_again, new_gate
+from tests.lifecycle.workload.workloads import REBOOT, add_shop, damage, join_again, new_gate
 
 RETIRING = {"retiring": ("w1", "w2")}
 
@@ -40,6 +40,32 @@ async def test_retirement_needs_no_daemon_pod_and_no_pod_that_was_tied_to_the_no
     await run(memory, "removal", "w1", **RETIRING)
     assert workloads.ready_on(shop) == ["w2", "w2"]
     assert records(memory) == []
+
+
+@pytest.mark.parametrize("replicas", [1, 2])
+async def test_retirement_stops_before_the_last_pod_until_another_node_takes_it(memory, replicas):
+    memory.workloads.label("w1", pool="web")
+    shop = memory.workloads.add("shop", replicas=replicas, one_per_node=False, nodeSelector={"pool": "web"})
+    for _ in range(2):
+        assert "make room on another node" in await refusal(memory, "removal", "w1", **RETIRING)
+        assert memory.workloads.ready_on(shop) == ["w1"] * replicas
+    memory.workloads.label("w2", pool="web")
+    await run(memory, "removal", "w1", drain_timeout=10, **RETIRING)
+    assert (memory.workloads.ready_on(shop), records(memory)) == (["w2"] * replicas, [])
+
+
+@pytest.mark.parametrize("has_failed", [False, True])
+async def test_repair_of_a_failed_workload_does_not_wait_for_room_for_another(memory, has_failed):
+    memory.workloads.add("agent", "DaemonSet")
+    memory.kubernetes.cordon("w2")
+    memory.workloads.add("shop", one_per_node=False)
+    gate = new_gate(memory)
+    if has_failed:
+        await gate.record(memory["w1"].ref, REBOOT)
+        memory.workloads.crashes = lambda pod, _: pod["spec"]["nodeName"] == "w1" and "agent" in pod["metadata"]["name"]
+        await gate.abandon(memory["w1"].ref)
+    (result,) = await asyncio.gather(run(memory, "removal", "w1", drain_timeout=10), return_exceptions=True)
+    assert ("the drain has stopped" in str(result), "Reset w1" in memory.changes) == (not has_failed, has_failed)
 
 
 async def test_pod_of_a_removed_node_does_not_count(memory):

@@ -295,18 +295,17 @@ async def test_control_plane_waits_if_its_drain_would_evict_a_pod_that_is_needed
 
 
 @pytest.mark.parametrize(
-    ("is_listed", "pod", "is_left"),
-    [(True, "unready", True), (False, "unready", False), (False, "crashing", True), (True, "ready", False)],
+    ("pod", "is_left"), [("unready", True), ("crashing", True), ("ready", False), ("flaky", False)]
 )
-async def test_drain_leaves_a_pod_that_is_part_of_the_damage_to_its_budget(memory, is_listed, pod, is_left):
+async def test_drain_leaves_a_pod_that_was_already_broken_to_its_budget(memory, pod, is_left):
     shop = add_shop(memory)
     memory.workloads.budgets.add(shop, maxUnavailable=1)
-    if is_listed:
-        await new_gate(memory).record(memory["w2"].ref, REBOOT)
     crash_on(memory, "w2", "w1" if pod == "crashing" else "")
+    memory.workloads.start_seconds = 1000
     if pod == "unready":
-        memory.workloads.start_seconds = 1000
         memory["w1"].boot()
+    if pod == "flaky":
+        memory.before("evict", memory["w1"].boot)
     if is_left:
         await asyncio.wait_for(run(memory, "reboot", "w1"), 60)
         assert "Reboot w1" in memory.changes
