@@ -191,8 +191,10 @@ class MachineSteps:
         return self._deployed.is_bootstrapped and node.name in self._deployed.joined - self._gone
 
     def _has_run(self, node: Node) -> bool:
-        """A node that was reset counts too, because its machine may have data disks."""
-        return self._deployed.is_bootstrapped and node.name in self._deployed.nodes.keys() - self._gone
+        """A node that was reset may have data disks. A removal that fails has dropped the config from the state."""
+        targets = self._deployed.begun.targets.get(node.name)
+        has_joined = node.name in self._deployed.nodes or (targets is not None and targets.is_leaving)
+        return self._deployed.is_bootstrapped and has_joined and node.name not in self._gone
 
     def _is_kept(self, node: Node) -> bool:
         """Return whether this update must not replace a node's machine."""
@@ -265,7 +267,7 @@ class MachineSteps:
             self._reject_unnamed()
 
     def _reject_unnamed(self) -> None:
-        replaced = [node for node in self._members if node.name in self._replaced and self._has_run(node)]
+        replaced = [it for it in self._members if it.name in self._replaced and self._has_run(it) and not it.retire]
         unnamed = [node.name for node in replaced if self._is_kept(node)]
         if not unnamed:
             return

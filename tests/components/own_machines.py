@@ -119,17 +119,20 @@ class OwnStack:
         machines = {name: self._declare(name, **settings) for name, settings in self._settings.items()}
         self._hooks = current_program().machines.hooks
         addresses = {name: settings.get("address", "192.0.2.9") for name, settings in self._settings.items()}
+        topology = self._plan.topology.holding([name for name, it in self._settings.items() if it.get("hold")])
+        retiring = {name for name, settings in self._settings.items() if settings.get("retire")}
+        nodes = tuple(node.model_copy(update={"retire": node.name in retiring}) for node in topology.nodes)
         steps = own_parts.MachineSteps(
             given=SimpleNamespace(machines=machines, addresses=addresses),
             held=current_program().machines,
-            topology=self._plan.topology.holding([name for name, it in self._settings.items() if it.get("hold")]),
+            topology=topology.model_copy(update={"nodes": nodes}).without_inactive_nodes(),
             deployed=self.edit_state(read_state(self._resources)),
         )
         self.result = run_blocking(steps.run())
 
     def _declare(self, node, *, name=None, pool=False, has_alias=False, delete_before_replace=None, **inputs):
         """``disk`` and ``volume`` come from other resources. ``boots`` is the input with the image of ``talos``."""
-        for key in ("address", "hold"):  # keys of the node
+        for key in ("address", "hold", "retire"):  # keys of the node
             inputs.pop(key, None)
         for key in inputs.keys() & {"disk", "volume"}:
             inputs[key] = pulumi.CustomResource("any:index:Disk", f"{node}-{inputs[key]}").urn

@@ -19,6 +19,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.update_records import BegunUpdate, Targets
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 from tests.components.mocked import run_program
@@ -223,6 +224,19 @@ def test_machine_of_a_node_that_was_reset_keeps_its_data_disks(stack):
     stack.change(FIRST, image="second")
     stack.edit_state = lambda state: replace(state, reset_nodes={FIRST})
     assert f"would replace the machine of {FIRST}" in stack.run()
+
+
+def test_machine_stays_after_a_failed_retirement(stack):
+    stack.change(FIRST, image="second")
+    begun = BegunUpdate({FIRST: Targets(is_leaving=True)}, is_unfinished=True)
+    stack.edit_state = lambda state: replace(only_control_plane(state), begun=begun)
+    assert f"would replace the machine of {FIRST}" in stack.run()
+
+
+def test_retiring_node_gets_no_new_machine(stack):
+    stack.change(FIRST, image="second", retire=True)
+    error = stack.run(preview=True)
+    assert "has `retire`, but its machine would be replaced" in error and "talos-stacks replace" not in error
 
 
 @BOTH_ORDERS
