@@ -22,6 +22,7 @@ from talos_stacks.migration.secrets_source import SecretsSource, as_import, chec
 from talos_stacks.migration.validation import Validation, validate_stack
 from talos_stacks.platforms.bare_metal.servers import check_redfish_extra
 from talos_stacks.project import PROJECT as NAMESPACE
+from talos_stacks.project.secret_files import SecretFileError, read_secret_file
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.state.provider_environment import conflicting_variables
 from talos_stacks.topology import Node, Topology, load, stackfile
@@ -106,6 +107,14 @@ class RenderedStack(plan.Plan):
     """The program's resources that must outlive the nodes, because the topology has values from them."""
     machines: Mapping[str, pulumi.CustomResource] = field(default_factory=dict, kw_only=True, repr=False)
     """The machines that the program has created, by node name."""
+    secret_files: Mapping[str, str] = field(default_factory=dict, kw_only=True, repr=False)
+    """The values of the secrets that are in encrypted files, by name. ``config`` has only a reference to each."""
+
+    def secret(self, name: str) -> pulumi.Output[str]:
+        """Return the value of a secret that a patch uses."""
+        if name in self.secret_files:
+            return pulumi.Output.secret(self.secret_files[name])
+        return self.config.require_secret(name)
 
     @property
     def unknown(self) -> UnknownValues:
@@ -131,7 +140,7 @@ class RenderedStack(plan.Plan):
                 raise pulumi.RunError(str(FindingsError(errors)))
             return with_secrets
 
-        secrets = {key: self.config.require_secret(key) for key in keys}
+        secrets = {key: self.secret(key) for key in keys}
         return pulumi.Output.secret(pulumi.Output.all(**secrets).apply(fill_and_check))
 
 
@@ -161,7 +170,7 @@ def _fill(
         except FindingsError as error:
             raise pulumi.RunError("\n".join(error.lines)) from None
 
-    secrets = {key: stack_plan.config.require_secret(key) for patch in patches for key in patch.secrets}
+    secrets = {key: stack_plan.secret(key) for patch in patches for key in patch.secrets}
     filled = _unknown_secret() if stack_plan.has_unknown(patches) else pulumi.Output.from_input(secrets).apply(fill)
     return {key: filled[key] for key in unfilled}
 
@@ -232,6 +241,7 @@ def prepare(
         warned=tuple(finding for finding in validation.warnings if finding.blocks_if_new),
         secret_manifests=rendered.secret_manifests,
         bootstrap_manifests=rendered.bootstrap_manifests,
+        secret_files=_read_secret_files(config, rendered.secrets),
     )
 
 
@@ -259,7 +269,23 @@ def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> Ren
     bind_rendering(topology, rendered)
     for warning in rendered.warnings:
         pulumi.log.warn(warning)
-    return RenderedStack(rendered.topology, rendered.schematics, rendered.patches, config, None)
+    files = _read_secret_files(config, rendered.secrets)
+    return RenderedStack(rendered.topology, rendered.schematics, rendered.patches, config, None, secret_files=files)
+
+
+def _read_secret_files(config: pulumi.Config, names: Iterable[str]) -> dict[str, str]:
+    """Decrypt the secrets that are in files. Raises one ``pulumi.RunError`` with all errors."""
+    values: dict[str, str] = {}
+    errors: list[str] = []
+    for name in names:
+        try:
+            if (value := read_secret_file(config.get(name) or "", project_folder())) is not None:
+                values[name] = value
+        except SecretFileError as error:
+            errors.append(f"{config.full_key(name)}: {error}")
+    if errors:
+        raise validation_error(errors)
+    return values
 
 
 def read_secrets_source(topology: Topology, config: pulumi.Config) -> SecretsSource | None:

@@ -212,6 +212,7 @@ def _render_with_secrets(change: StackChange, plan: RenderedStack, state: StateI
     if "machineSecrets" not in state.outputs(tokens.SECRETS):
         return {}
     values = {key: value for key in plan.secrets if (value := plan.config.get(key)) is not None}
+    values |= plan.secret_files
     if len(values) < len(plan.secrets):  # A preview does not know a secret of the program.
         return {}
     bundle = DeployedSecrets.of(state).bundle

@@ -45,7 +45,7 @@ def report_differences(change: CheckedChange, shared: SharedResources) -> None:
     held = {node.name: config_of(node, plan, shared.secrets) for node in plan.topology.held}
     configs = {name: config for name, config in (held | dict(shared.configs)).items() if name in deployed.nodes}
     names = {name for patches in plan.patches.values() for patch in patches for name in patch.secrets}
-    secrets = {name: plan.config.require_secret(name) for name in names}
+    secrets = {name: plan.secret(name) for name in names}
 
     def report(values: Sequence[Any]) -> None:
         try:

@@ -17,7 +17,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any, Self
 
-from talos_stacks.core.console.terminal import print_progress
+from talos_stacks.core.console.terminal import print_progress, warn
 from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.engine import labs
@@ -34,6 +34,7 @@ from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud, parse_jso
 from talos_stacks.engine.tools import PULUMI, ensure_tool, find_tool
 from talos_stacks.engine.tools.sources import requires_pinned_pulumi
 from talos_stacks.project import PROJECT, StackRef
+from talos_stacks.project.secret_files import SecretFileError, read_secret_file
 from talos_stacks.state import Resource
 
 # The patterns match text that the Pulumi CLI prints, because it has no error codes for these cases.
@@ -163,11 +164,15 @@ def decrypted_resources_if_available(stack: StackRef) -> Resources:
 def secret_config(stack: StackRef) -> dict[str, str]:
     """Return the secret values in a stack's config, by key without the project prefix."""
     entries = _run_decrypting(stack, "config", "--show-secrets", "--json")
-    return {
-        key.removeprefix(f"{PROJECT}:"): str(entry.get("value", ""))
-        for key, entry in entries.items()
-        if isinstance(entry, dict) and entry.get("secret")
-    }
+    secrets = {}
+    for key, entry in entries.items():
+        if isinstance(entry, dict) and entry.get("secret"):
+            name, value = key.removeprefix(f"{PROJECT}:"), str(entry.get("value", ""))
+            try:
+                secrets[name] = read_secret_file(value, stack.folder) or value
+            except SecretFileError as error:  # A command that does not need this secret, such as a restore, continues.
+                warn(f"{name}: {error}")
+    return secrets
 
 
 def require_secret_storage(stack: StackRef) -> None:

@@ -179,6 +179,8 @@ class ManifestValue:
     label: str
     is_secret_data: bool
     may_be_secret: bool
+    is_free_text: bool = True
+    """Whether Kubernetes leaves its meaning to another program."""
 
 
 def mappings_in(text: str) -> tuple[Entry, ...] | None:
@@ -209,12 +211,16 @@ def values_of(root: Entry) -> Iterator[ManifestValue]:
     """Yield the scalars of a document that are not empty. The data of a Secret comes last, and so a second time."""
     for item in listed_objects(root):
         owner = _text_at(item, "metadata", "name")
+        kind = _text_at(item, "kind")
         for parent in item.walk():
             for entry in parent.children:
                 if entry.text:
                     label = _label(parent, entry)
                     is_secret = _may_be_secret(item, entry, label)
-                    yield ManifestValue(entry, owner, label, is_secret_data=False, may_be_secret=is_secret)
+                    is_free = label not in _PUBLIC_KEYS and _is_free_text(kind, _keys_below(item, entry))
+                    yield ManifestValue(
+                        entry, owner, label, is_secret_data=False, may_be_secret=is_secret, is_free_text=is_free
+                    )
     for secret in secrets_of(root):
         owner = _text_at(secret, "metadata", "name")
         for section in secret.keys:
@@ -229,7 +235,7 @@ def _may_be_secret(item: Entry, entry: Entry, label: str) -> bool:
         return False
     if entry.is_empty or entry.text.lower() in SWITCHES:
         return False
-    keys = [key for key in entry.path[len(item.path) :] if isinstance(key, str)]
+    keys = _keys_below(item, entry)
     if entry.node.tag == PLAIN and _SMALL_NUMBER.fullmatch(entry.text):
         return is_secret_key(label) or label == "pin"
     if not _is_free_text(kind, keys):
@@ -249,7 +255,13 @@ def _holds_secrets(key: str) -> bool:
     return is_sensitive_name(key) and not is_referring_name(key)
 
 
+def _keys_below(item: Entry, entry: Entry) -> list[str]:
+    return [key for key in entry.path[len(item.path) :] if isinstance(key, str)]
+
+
 def _is_free_text(kind: str, keys: list[str]) -> bool:
+    if kind == "CustomResourceDefinition" or not keys:
+        return False
     if keys[-1] in _FREE_LISTS or keys[-2:] in _FREE_PAIRS or any(key in _FREE_MAPS for key in keys[-2:-1]):
         return True
     return kind not in _TYPED_KINDS and keys[0] not in ("apiVersion", "kind", "metadata")

@@ -24,7 +24,6 @@ from talos_stacks.core.secrets.formats import (
     assigns_secret,
     has_secret_format,
     has_secret_line,
-    is_clearly_public,
     is_public_entry,
     is_sensitive_name,
     may_have_secret,
@@ -84,9 +83,6 @@ _SECRET_FIELDS = (("kubeconfig",), ("guest", "cloudInit", "userData"))
 """Paths in a document that Talos redacts, although their keys do not suggest a secret."""
 _SECRET_SECTIONS = frozenset(("auth", "environment"))
 """Keys under which everything is hidden."""
-_FREE_TEXTS = frozenset(("args", "command", "content", "contents"))
-_FREE_MAPS = frozenset(("env", "extraManifestHeaders", "extraTags", "headers", "variables"))
-"""The keys of texts and maps that Talos passes to programs which it does not know."""
 _ALWAYS_SECRET_KEYS = frozenset(
     (
         "auth",
@@ -306,16 +302,6 @@ def is_hidden(title: str, path: Path, value: object) -> bool:
     if title == "KubeCredentialProviderConfig" and without_indexes(path) == ("configFiles", ANY, "content"):
         return True
     return title != MAIN and looks_secret(tuple(key for key in setting_of(title, path) if key != ANY), None)
-
-
-def may_be_secret(title: str, path: Path, value: str) -> bool:
-    """Return whether an import must encrypt a text: it is hidden, or it is free text that is not clearly public."""
-    keys = [part for part in path if isinstance(part, str)]
-    is_free_text = bool(_FREE_TEXTS.intersection(keys[-1:]) or _FREE_MAPS.intersection(keys[-2:-1]))
-    if is_hidden(title, path, value):
-        return True
-    is_program = path[-2:] == ("command", 0) and " " not in value
-    return is_free_text and not is_clearly_public("name" if is_program else keys[-1], value)
 
 
 def looks_secret(path: Path, value: object) -> bool:

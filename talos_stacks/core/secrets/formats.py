@@ -207,12 +207,17 @@ def replace_encoded(text: str, replacement: str) -> str:
 
 def is_referring_name(name: str) -> bool:
     """Return whether a name, such as ``secretName`` or ``TOKEN_FILE``, is for the location of a secret."""
-    return _ends_with(name, _REFERRING_NAMES)
+    return has_last_word(name, _REFERRING_NAMES)
+
+
+def may_name_secret(name: str) -> bool:
+    """Return whether even a short or ordinary value may be a secret under this name."""
+    return (is_sensitive_name(name) or has_last_word(name, _UNCLEAR_NAMES)) and not is_referring_name(name)
 
 
 def is_public_entry(name: str, value: str) -> bool:
     """Return whether an entry of a Kubernetes Secret is a certificate, or a setting such as ``type`` or ``url``."""
-    is_setting = _ends_with(name, _PUBLIC_NAMES | {"url"}) and is_clearly_public(name, value)
+    is_setting = has_last_word(name, _PUBLIC_NAMES | {"url"}) and is_clearly_public(name, value)
     return is_setting or without_certificates(value).strip().lower() in SWITCHES
 
 
@@ -224,7 +229,7 @@ def is_clearly_public(name: str, value: str) -> bool:
     text = without_certificates(value).strip()
     if text.lower() in SWITCHES or _LOCATION.fullmatch(text):
         return True
-    if (is_sensitive_name(name) or _ends_with(name, _UNCLEAR_NAMES)) and not is_referring_name(name):
+    if may_name_secret(name):
         return False
     if flag := _FLAG.fullmatch(text):
         return is_clearly_public(flag[1], flag[2])
@@ -237,7 +242,7 @@ def is_clearly_public(name: str, value: str) -> bool:
 
 
 def _has_public_words(name: str, line: str) -> bool:
-    is_setting = _ends_with(name, _PUBLIC_NAMES)
+    is_setting = has_last_word(name, _PUBLIC_NAMES)
     if not is_setting and (assignment := _ASSIGNMENT.fullmatch(line)):
         return is_clearly_public(assignment["name"], assignment["value"].strip("\"',[] "))
     return all(
@@ -251,7 +256,7 @@ def _is_word_of_setting(word: str) -> bool:
     return bool(_WORD_OF_SETTING.fullmatch(word)) and not re.search(r"://|:.*@(?!sha256:)", word)
 
 
-def _ends_with(name: str, words: frozenset[str]) -> bool:
+def has_last_word(name: str, words: frozenset[str]) -> bool:
     """Return whether the last word of a name is one of these, or the plural of one."""
     last = "".join(_NAME_WORDS.findall(name)[-1:]).lower()
     return not words.isdisjoint((last, last.removesuffix("s"), last.removesuffix("es")))

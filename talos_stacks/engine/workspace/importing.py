@@ -3,6 +3,7 @@
 import json
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -18,8 +19,11 @@ from talos_stacks.engine.workspace.checks import check_stack
 from talos_stacks.engine.workspace.editing import write_stack_files
 from talos_stacks.engine.workspace.projectfile import FILE as PROJECT_FILE
 from talos_stacks.findings import Finding, format_path, plural, secret_placeholder
+from talos_stacks.lifecycle.snapshots.settings import derive_identity
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.machineconfig.diff import compare
+from talos_stacks.machineconfig.layers import MANIFESTS
+from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.placeholder import machine_secrets
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery.releases.versions import Version
@@ -28,8 +32,12 @@ from talos_stacks.migration.sources import Source
 from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos import DISKS, ImportedCluster, Machine, import_cluster
 from talos_stacks.project import PROJECT, StackRef, stack_names
+from talos_stacks.project.secret_files import SecretFileError, encrypt_secret, read_secret_file, reference_to
 from talos_stacks.project.write_files import write_all
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
+
+_SECRETS_BYTES = limits.CONFIG_BYTES // 4
+"""The room for the secrets of patches. The nodes and the machine secrets need some too, and the stack will grow."""
 
 
 @dataclass(frozen=True, repr=False)
@@ -64,8 +72,9 @@ def plan_import(
         imported = import_cluster(machines, stack, project / "patches", secrets.values, plaintext)
         differences = [diff for diff in _differences(stack, imported, machines) if diff.differs]
     secrets.reject_exposed(imported.exposed)
+    imported = _with_secret_files(stack, imported, project)
     with secrets.masked_errors():
-        warnings = check_before_writing(stack, imported, project, secrets)
+        warnings = _check_before_writing(stack, imported, project)
     imported = replace(imported, warnings=(*imported.warnings, *warnings, *source.warnings))
     return StackImport(stack, imported, differences, secrets)
 
@@ -75,7 +84,27 @@ def _stack_secrets(imported: ImportedCluster) -> dict[str, str]:
     return {MACHINE_SECRETS_KEY: write_secrets_yaml(imported.bundle), **imported.secrets}
 
 
-def check_before_writing(stack: str, imported: ImportedCluster, project: Path, source: SourceSecrets) -> list[Finding]:
+def _with_secret_files(stack: str, imported: ImportedCluster, project: Path) -> ImportedCluster:
+    """Move the largest secrets to encrypted files, until the others fit into their share of the configuration."""
+    files, secrets = dict(imported.files), dict(imported.secrets)
+    for name, value in sorted(imported.secrets.items(), key=lambda item: len(item[1]), reverse=True):
+        if len(json.dumps(secrets)) <= _SECRETS_BYTES:
+            break
+        file = project_path(f"{MANIFESTS}/{stack}-{name}.age")
+        # With a derived key, a repeated import can keep the file. The name makes the key differ from any other.
+        identity = derive_identity(f"{imported.bundle.os.key}\n{name}")
+        reference = reference_to(file, identity)
+        if len(reference) >= len(value):
+            break
+        secrets[name] = reference
+        files[file] = encrypt_secret(value, identity)
+        with suppress(SecretFileError):
+            if read_secret_file(reference, project) == value:
+                files[file] = limits.read_text(project / file, limits.DATA_BYTES)
+    return replace(imported, files=files, secrets=secrets)
+
+
+def _check_before_writing(stack: str, imported: ImportedCluster, project: Path) -> list[Finding]:
     """Return the warnings of `check` that the import lacks. Raises CliError if `check` would reject the stack.
 
     The values that the user must fill in have their placeholders, so that they do not hide other findings.
@@ -96,7 +125,7 @@ def check_before_writing(stack: str, imported: ImportedCluster, project: Path, s
         result = check_stack(replace(file, config={**file.config, **placeholders}))
     if result.findings:
         lines = ["nothing was written: `talos-stacks check` would reject the stack", *map(str, result.findings)]
-        raise CliError("\n".join([*lines, *_advice_on_size(secrets, source)]))
+        raise CliError("\n".join(lines))
     known = {warning.message for warning in imported.warnings}
     return [warning for warning in result.warnings if warning.message not in known]
 
@@ -112,22 +141,6 @@ def _check_kept_stack_file(stack: str, project: Path) -> None:
 def _config_lines(secrets: Mapping[str, str]) -> str:
     """Return config keys that are as long as the secrets, which must not be written to the scratch project."""
     return "".join(f"  {PROJECT}:{name}: {'x' * len(json.dumps(value))}\n" for name, value in secrets.items())
-
-
-def _advice_on_size(secrets: Mapping[str, str], source: SourceSecrets) -> list[str]:
-    """Say how to change the source if the secrets take most of the room, because there is no stack to correct yet."""
-    if sum(map(len, secrets.values())) < limits.CONFIG_BYTES // 2:
-        return []
-    name = max(secrets, key=lambda key: len(secrets[key]))
-    if origin := source.name_of(secrets[name]):
-        return [
-            f"{name} is encrypted as a whole, because the source encrypts it; pass --plaintext '{origin}' to make it"
-            " a file, in which only what looks like a secret is encrypted"
-        ]
-    return [
-        f"if {name} is no secret, pass --plaintext {name}; otherwise remove {name} or other secrets from the machine"
-        " configs with the tool that manages them, and import again"
-    ]
 
 
 def _differences(stack: str, imported: ImportedCluster, machines: Sequence[Machine]) -> Iterator[NodeDifference]:

@@ -133,10 +133,6 @@ class SourceSecrets:
                 versions.update((release_of(tag), release_of(tag).removeprefix("v")))
         return SourceSecrets((self._names[key], value) for key, value in self.values.items() if value not in versions)
 
-    def name_of(self, value: str) -> str | None:
-        """Return the name by which --plaintext selects a value, or None if it is no secret of the project."""
-        return next((self._names[key] for key, own in self.values.items() if own == value), None)
-
     def mask_json(self, value: Any) -> Any:
         return map_strings(self.mask, value)
 

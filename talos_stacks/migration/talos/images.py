@@ -6,13 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from talos_stacks.machineconfig.paths import all_at
-from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.paths import MAIN, all_at, leaves
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery.releases.talos_features import lacks_official_installer
 from talos_stacks.machinery.releases.versions import ImageRef, Version
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
+from talos_stacks.migration.talos.public_values import is_public_value
 from talos_stacks.topology import IMAGE_FACTORY, Image
 from talos_stacks.topology.images import OFFICIAL_INSTALLER
 from talos_stacks.topology.topology import DEFAULT_IMAGE
@@ -123,9 +123,15 @@ def _contents(machine: Machine, schematic_id: str, known: KnownSecrets) -> dict[
     """Return the keys that result in a schematic ID: the contents if they are known and public, or else the ID."""
     for candidate in (*machine.images, {}):
         image = image_with_id(candidate, schematic_id)
-        if image is not None and not known.names_in(image) and not looks_secret((), image.get("extraKernelArgs")):
+        if image is not None and not known.names_in(image) and _is_public_image(image):
             return image
     return {"schematicId": schematic_id}
+
+
+def _is_public_image(image: Mapping[str, Any]) -> bool:
+    """Judge the parts of a schematic that hold free text. The stack file has no place for a secret."""
+    texts = leaves({key: image.get(key) for key in ("extraKernelArgs", "customization")})
+    return all(is_public_value(MAIN, path, text) for path, text in texts if isinstance(text, str))
 
 
 def image_with_id(candidate: Mapping[str, Any], schematic_id: str) -> dict[str, Any] | None:

@@ -4,19 +4,24 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.core.secrets.formats import is_sensitive_name, manifest_may_have_secret
+from talos_stacks.core.secrets.formats import has_last_word, is_sensitive_name, manifest_may_have_secret
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml, literal_block, properties_of
 from talos_stacks.machineconfig.kubernetes_secrets import ManifestValue, mappings_in, secrets_of, values_of
 from talos_stacks.machineconfig.placeholder import placeholder, substitute_in_manifest
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
+from talos_stacks.migration.talos.public_values import has_random_word
 
 _COMMENT = re.compile(r"#[ \t]*(\S[^\r\n]*(?:[\r\n]\s*#[^\r\n]*)*)")
 """Comment lines with only blank lines between them, which can hold a whole Secret that is commented out."""
 _MAX_SPANS_IN_BLOCK = 20
 """A block with more possible secrets, such as a dashboard, becomes one secret."""
+_MAX_SPANS_IN_OBJECT = 100
+_MAX_SPANS_IN_MANIFEST = 300
+"""The same limits for an object and a whole manifest. Each secret takes a call of Pulumi, and room in its config."""
 _FLAG = re.compile(r"--?([A-Za-z][\w.-]*)=(?=.)")
+_DIGEST_NAMES = frozenset(("checksum", "image", "revision", "tag", "version"))
 _DOCUMENT = re.compile(r"(?:---\s+)?(\S(?:.*\S)?)\s*", re.DOTALL)
 
 
@@ -44,6 +49,8 @@ def find_secret_spans(text: str, known: KnownSecrets) -> list[SecretSpan] | None
     for document in DOCUMENT_START.split(text):
         spans += (span.moved(offset) for span in _spans_of_document(document, known))
         offset += len(document)
+    if len(spans) > _MAX_SPANS_IN_MANIFEST:
+        return None
     if known.names_in(with_references(text, spans, [""] * len(spans))):  # a secret spans several values
         return None
     return spans if _gives_same_text(text, spans) else None
@@ -65,7 +72,7 @@ def _spans_of_document(text: str, known: KnownSecrets) -> list[SecretSpan]:
     """
     for enters_yaml in (True, False):
         spans = _Finder(text, known, enters_yaml).spans()
-        if spans is not None and _gives_same_text(text, spans):
+        if spans is not None and len(spans) <= _MAX_SPANS_IN_OBJECT and _gives_same_text(text, spans):
             return spans
     whole = _DOCUMENT.fullmatch(text.rstrip())
     return [SecretSpan(*whole.span(1), ("manifest", "object"), whole[1])] if whole else []
@@ -96,7 +103,8 @@ class _Finder:
                 if isinstance(key, ScalarNode) and self.known.names_in(key.value):
                     by_start[key.start_mark.index] = [self._span_of(key, ("manifest", "key"))]
             for value in values_of(root):
-                if value.may_be_secret or self.known.names_in(value.entry.text):
+                has_token = value.is_free_text and not _is_digest(value) and has_random_word(value.entry.text)
+                if value.may_be_secret or has_token or self.known.names_in(value.entry.text):
                     by_start[value.entry.node.start_mark.index] = self._spans_of(value)
         spans = [*(span for own in by_start.values() for span in own), *self._secret_comments(roots)]
         return sorted(spans, key=lambda span: span.start)
@@ -149,9 +157,15 @@ class _Finder:
         for start, end in (*sorted(scalars), (len(self.text), len(self.text))):
             for comment in _COMMENT.finditer(self.text, position, start):
                 is_in_secret = any(comment.start() in positions for positions in inside)
-                if is_in_secret or self.known.names_in(comment[1]) or manifest_may_have_secret(comment[1]):
+                is_suspect = manifest_may_have_secret(comment[1]) or has_random_word(comment[1])
+                if is_in_secret or is_suspect or self.known.names_in(comment[1]):
                     yield SecretSpan(*comment.span(1), ("manifest", "comment"), comment[1])
             position = end
+
+
+def _is_digest(value: ManifestValue) -> bool:
+    """Return whether a value names a revision, such as an image's tag or the checksum that Helm adds to a pod."""
+    return has_last_word(value.label, _DIGEST_NAMES) or value.label.startswith("checksum/")
 
 
 def _keys_of(root: Entry) -> Iterator[Node]:

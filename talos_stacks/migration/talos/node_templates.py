@@ -14,11 +14,11 @@ from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machineconfig.redaction import may_be_secret
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.machinery.releases.versions import ImageRef, release_of
 from talos_stacks.migration.talos.derive_patches import PatchSetting
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
+from talos_stacks.migration.talos.public_values import is_public_value
 from talos_stacks.migration.talos.units import Unit
 from talos_stacks.migration.yaml_writer import Expression, literal
 from talos_stacks.topology import Node
@@ -136,7 +136,8 @@ class NodeTemplate:
         return self._from_variables(values) or self._from_new_key(setting, path, values)
 
     def _is_secret(self, title: str, path: Path, value: str | int) -> bool:
-        return self._known.is_at(path, value) or may_be_secret(title, path, str(value)) or has_placeholder(str(value))
+        is_unclear = isinstance(value, str) and not is_public_value(title, path, value)
+        return self._known.is_at(path, value) or is_unclear or has_placeholder(str(value))
 
     def _variables(self) -> dict[str, list[Any]]:
         """Return the value of each variable on each node."""

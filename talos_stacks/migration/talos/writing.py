@@ -9,7 +9,6 @@ from talos_stacks.core.secrets.formats import manifest_may_have_secret, without_
 from talos_stacks.findings import Path, secret_placeholder
 from talos_stacks.machineconfig.embedded_yaml import has_only_yaml_characters
 from talos_stacks.machineconfig.paths import MAIN
-from talos_stacks.machineconfig.redaction import may_be_secret
 from talos_stacks.machinery.structure import Scalar, Struct
 from talos_stacks.machinery.yaml.editing import Annotated, Inline, annotate
 from talos_stacks.machinery.yaml.spans import Comments, Span
@@ -18,6 +17,7 @@ from talos_stacks.migration.talos.derive_patches import patch_of, type_at
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.manifest_secrets import find_secret_spans, with_references
 from talos_stacks.migration.talos.node_templates import IncludedFiles, is_long_text, is_manifest
+from talos_stacks.migration.talos.public_values import has_random_word, is_public_value
 from talos_stacks.migration.talos.source_patches import SourceDocument, SourcePatch, is_disabled_setting, scalar_text
 from talos_stacks.migration.talos.topics import Placed
 from talos_stacks.migration.yaml_writer import Expression, SecretReference, block
@@ -179,7 +179,8 @@ class SecretCollector:
 
     def public_comments(self, lines: Iterable[str]) -> list[str]:
         """Return the lines of a comment that have no secret. A setting that is commented out can have one."""
-        return [line for line in lines if line and not self.known.names_in(line) and not manifest_may_have_secret(line)]
+        unknown = (line for line in lines if line and not self.known.names_in(line))
+        return [line for line in unknown if not (manifest_may_have_secret(line) or has_random_word(line))]
 
     def public(self, comments: Comments) -> Comments:
         """Return the comments of an entry without the lines that may have a secret."""
@@ -187,7 +188,9 @@ class SecretCollector:
         return Comments(tuple(above), "".join(beside), tuple(below))
 
     def _may_be_secret(self, title: str, path: Path, text: str) -> bool:
-        return may_be_secret(title, path, text) and not self._is_declared_public(title, path, text)
+        """A manifest gets here only if its secrets cannot be separated from the rest."""
+        is_public = not is_manifest(title, path) and is_public_value(title, path, text)
+        return not (is_public or self._is_declared_public(title, path, text))
 
     def _is_declared_public(self, title: str, path: Path, text: str) -> bool:
         return _name_from(self._description(title, path)) in self._plaintext and not self.known.names_in(text)

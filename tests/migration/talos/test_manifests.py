@@ -7,15 +7,13 @@ from subprocess import CompletedProcess
 import pytest
 
 from talos_stacks.cli.main import main
-from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend
 from talos_stacks.engine.passphrase import PASSPHRASE
 from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.workspace import importing as final_check
 from talos_stacks.machineconfig.kubernetes_secrets import encoded_values
-from talos_stacks.migration.sources.secrets import SourceSecrets
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.manifest_secrets import find_secret_spans
+from talos_stacks.project.secret_files import read_secret_file
 from talos_stacks.simulator.lab.secret_formats import formatted_secrets
 from tests.documents import document
 from tests.migration.talos.clusters import ExampleCluster, OlderCluster, configurations
@@ -150,6 +148,7 @@ class Project:
 
     def __init__(self, folder: Path, monkeypatch) -> None:
         self.folder, self.configs = folder / "project", folder / "configs"
+        self.secrets: dict[str, str] = {}
         self.folder.mkdir()
         self.configs.mkdir()
         (self.folder / "talos-stacks.json").write_text("{}")
@@ -159,6 +158,7 @@ class Project:
         monkeypatch.setattr(backend, "set_secret", lambda _, name, value: self.set_secret(name, value))
 
     def set_secret(self, name: str, value: str) -> None:
+        self.secrets[name] = value
         file = self.folder / "Pulumi.prod.yaml"
         if f"talos-stacks:{name}:" not in file.read_text():
             file.write_text(f"{file.read_text()}  talos-stacks:{name}:\n    secure: {'x' * (len(value) * 4 // 3)}\n")
@@ -186,19 +186,27 @@ def test_import_of_a_manifest_passes_check_and_can_be_repeated(project, words):
     assert project.run_import() == 0 and read_files(project.folder) == files
 
 
-def test_import_writes_nothing_if_the_secrets_exceed_the_size_limit(project, capsys):
-    project.use(with_manifest(kubernetes_object("Secret", f"stringData: {{big: {'hush' + ' a' * 67_500}}}\n")))
-    assert project.run_import() == 1 and not (project.folder / "Pulumi.prod.yaml").exists()
-    error = " ".join(capsys.readouterr().err.split())
-    assert "its largest values: loginBig (131." in error and "remove loginBig" in error and "hush" not in error
-
-
-def test_advice_for_a_large_manifest_that_the_source_encrypts_names_the_option(project, monkeypatch):
-    monkeypatch.setattr("talos_stacks.core.limits.CONFIG_BYTES", 1024)
-    text = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * 10_000}}}\n")
-    imported = import_example(with_manifest(text), project.folder.parent / "other", {"cni.sops.yaml": text}).result
-    with pytest.raises(CliError, match=r"pass --plaintext 'cni\.sops\.yaml'"):
-        final_check.check_before_writing("prod", imported, project.folder, SourceSecrets([("cni.sops.yaml", text)]))
+@pytest.mark.parametrize(
+    "text",
+    [
+        kubernetes_object("Secret", f"stringData: {{big: {'hush' + ' a' * 20_000}}}\n"),
+        kubernetes_object("ConfigMap", "data:\n" + "".join(f"  a{n}: {'hush ' * 60}{n}\n" for n in range(120))),
+        "---\n".join(SECRET.replace("login", f"login-{n}") for n in range(400)),
+    ],
+    ids=["one large value", "many values", "many objects"],
+)
+def test_large_secret_becomes_an_encrypted_file_that_a_repeated_import_keeps(project, monkeypatch, text):
+    monkeypatch.setattr("talos_stacks.core.limits.CONFIG_BYTES", 30 << 10)
+    project.use(with_manifest(text))
+    assert project.run_import() == 0
+    assert main(["check", "--stack=prod", f"--project={project.folder}"]) == 0
+    files = read_files(project.folder)
+    assert not any(b"hush" in content for content in files.values())
+    (reference,) = (value for name, value in project.secrets.items() if name != "machineSecrets")
+    value = read_secret_file(reference, project.folder)
+    assert value in text and value.count("hush") == text.count("hush")
+    assert project.run_import() == 0 and read_files(project.folder) == files
+    assert reference in project.secrets.values()
 
 
 def test_repeated_import_fails_while_the_stack_file_has_an_oversized_secret_of_an_earlier_one(project, capsys):
