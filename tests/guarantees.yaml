@@ -479,8 +479,11 @@ Data:
     every_run:
       - components/platforms/test_guarded_data.py::test_stack_file_replaces_a_vm_only_with_the_advised_command
       - components/platforms/test_guarded_data.py::test_volume_outlives_its_entry_even_if_the_vm_is_named
+      - components/platforms/test_guarded_data.py::test_proxmox_volume_is_detached_only_with_retire
+      - components/platforms/test_no_key_erases.py::test_no_key_erases_anything_unless_it_is_retire
+      - components/platforms/test_running_nodes.py::test_node_that_is_back_after_a_reset_is_erased_only_by_its_name
     later:
-      - components/platforms/test_guarded_data.py::test_no_key_erases_anything_unless_it_is_retire
+      - e2e/test_named_replacement.py::test_advised_command_gives_every_node_the_new_boot_volume
   - text: Removing a manifest deletes no claim or volume.
     every_run:
       - lifecycle/manifests/test_apply_and_prune.py::test_claims_and_volumes_are_kept_and_named

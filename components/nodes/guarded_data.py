@@ -37,6 +37,7 @@ class GuardedData:
         self._module, self._topology, self._deployed = module, topology, deployed
         self._entries, self._state = state, StateIndex(state)
         self._known = outputs_in(state)
+        self._half_removed = deployed.half_removed & {node.name for node in topology.nodes}
         retiring = {node.name for node in topology.retiring}
         named = {*retiring, *given_up, *requested_replacements(state, ())}
         retired = {
@@ -70,11 +71,11 @@ class GuardedData:
             yield from self._check_disks(node)
 
     def _has_run(self, machine: StateResource) -> bool:
-        return machine.is_imported or machine.name in self._deployed.configured
+        return machine.is_imported or machine.name in self._deployed.configured | self._half_removed
 
     def _was_used(self, volume: StateResource) -> bool:
         """A volume is empty until Talos could mount it. Even then, some platforms cannot take it from its VM."""
-        if volume.is_imported:
+        if volume.is_imported or volume.node_name in self._half_removed:
             return True
         if applied := self._deployed.nodes.get(volume.node_name):
             mounted = {item.id for item in volume_settings(applied.configuration)}

@@ -456,6 +456,12 @@ class DeployedState:
         """The nodes whose current machine has got a config."""
         return frozenset(self.nodes.keys() - self.replaced_nodes)
 
+    @property
+    def half_removed(self) -> frozenset[str]:
+        """The members whose removal has failed. Pulumi has dropped their configs, but they may still have data."""
+        leaving = {name for name, targets in self.begun.targets.items() if targets.is_leaving}
+        return frozenset((self.memberships & leaving) - self.nodes.keys() - self.replaced_nodes)
+
     @cached_property
     def addresses(self) -> Mapping[str, str]:
         """The address of each node that has a config."""

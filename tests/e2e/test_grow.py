@@ -50,7 +50,7 @@ def test_csi_volume_stays_while_the_other_disks_change(rehearsal: Rehearsal) -> 
         with store.transaction() as proxmox:
             proxmox["vms"]["111"]["has"]["disks"].append(csi)
         since = len(rehearsal.journal())
-        node.update(diskSize=64, volumes={})
+        node["diskSize"], node["volumes"]["raw"]["retire"] = 64, True
         rehearsal.save()
         assert "volume EPHEMERAL has 60 GiB" in rehearsal.up()
         assert History(rehearsal.journal(), since).drains == 1

@@ -180,11 +180,12 @@ def test_pulumi_stops_a_replacement_that_only_the_provider_wants(homelab, tmp_pa
 def test_replaced_vm_is_configured_again(homelab: Rehearsal) -> None:
     homelab.node("talos-worker-01")["bios"] = "seabios"
     homelab.save()
-    steps = homelab.steps()
+    options = homelab.replacing("talos-worker-01")
+    steps = homelab.steps(*options)
     assert "replace" in steps["VmLegacy talos-worker-01"]
     assert "replace" in steps["ConfigurationApply talos-worker-01"]
     before = len(homelab.journal("configuration"))
-    homelab.up()
+    homelab.up(*options)
     assert [entry["machine"] for entry in homelab.journal("configuration")[before:]] == ["talos-worker-01"]
     assert homelab.steps() == {}
 
@@ -198,7 +199,7 @@ def test_control_plane_leaves_etcd_before_its_vm_is_replaced(homelab: Rehearsal)
         node["memory"] += 1024
     homelab.save()
     since = len(homelab.journal())
-    homelab.up()
+    homelab.up(*homelab.replacing(name))
     entries = homelab.journal()[since:]
     events = [
         entry["event"]

@@ -21,8 +21,8 @@ def test_recreated_vm_keeps_its_dhcp_address(rehearsal: Rehearsal) -> None:
     addresses = {node["name"]: node["address"] for node in rehearsal.topology["nodes"]}
     with rehearsal.deployed():
         assert {entry["ip"] for entry in rehearsal.journal("vip-taken")} == {"10.30.0.5"}
-        rehearsal.node("small-worker")["bios"] = "seabios"  # Changing the firmware replaces the VM.
+        rehearsal.node("small-worker")["bios"] = "seabios"
         rehearsal.save()
-        rehearsal.up()
+        rehearsal.up(*rehearsal.replacing("small-worker"))
         assert {name: machine["address"] for name, machine in rehearsal.machines().items()} == addresses
         assert rehearsal.steps() == {} and rehearsal.journal("violation") == rehearsal.journal("defect") == []

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.stack
 WORKER = "small-worker"
 VMS = {"proxmox": "VmLegacy", "openstack": "Instance", "scaleway": "Server"}
 REPLACING_KEYS = {"proxmox": ("vmId", [221, 222, 223])}
-"""A key of the node, and a value for each replacement in a test. Other platforms use `talos-stacks replace`."""
+"""A key of the node, and a value for each replacement in a test. It is changed along with `talos-stacks replace`."""
 
 
 class Replacement:
@@ -57,7 +57,7 @@ class Replacement:
         if self.is_done(step):
             return
         has_lost_machine = self.is_done("deleted VM" if self.vm else "deleted Membership")
-        command = ["up"] if self.kind in REPLACING_KEYS or has_lost_machine else ["replace", WORKER]
+        command = ["up"] if has_lost_machine else ["replace", WORKER]
         kill_command_when(self.rehearsal, command, lambda _: self.is_done(step))
 
     def finish(self):
@@ -105,7 +105,7 @@ def stop_at_another_guest(replacement):
     cluster, store = replacement.rehearsal, Store(replacement.rehearsal.run.folder / "proxmox.json")
     own_uuid = store.read()["vms"]["121"]["uuid"]
     cluster.fault(WORKER, "hangs", stage=Stage.RESETTING.value)
-    with background_up(cluster, "--logtostderr", "-v=11") as update:
+    with background_up(cluster, *cluster.replacing(WORKER), "--logtostderr", "-v=11") as update:
         eventually(lambda: cluster.machines()[WORKER]["stage"] == "resetting", within=LONGEST_RUN, what="the reset")
         with store.transaction() as proxmox:
             proxmox["vms"]["121"]["uuid"] = OTHER_UUID

@@ -32,6 +32,7 @@ def test_update_stops_until_the_restore_that_it_names(tmp_path):
         with rehearsal.confirming():
             rehearsal.cli("etcd", "restore", snapshot, "--yes")
         since = len(rehearsal.journal())
+        assert "the state has it as reset" in rehearsal.up(fails=True)
         rehearsal.cli("up", "--yes")
         assert not rehearsal.machines_with("reset", since) and "healthy: 1 of 1" in rehearsal.cli("status")
 

@@ -32,7 +32,8 @@ others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine
 the other nodes. A VM is then deleted and recreated. On bare metal, the same or another machine must
 wait in maintenance mode at the node's address, or be powered off and have a `bmc`. It is then
 configured. A VM whose creation failed is only deleted and recreated. If your own program gives the node
-a `machine`, Pulumi replaces that resource, and the address may change.
+a `machine`, Pulumi replaces that resource, and the address may change. Its other machines keep their
+inputs until the next update.
 
 After an interruption, run the same command again to resume. It keeps the new machine."""
 _EPILOG = """examples:

@@ -9,6 +9,7 @@ from tests.careless.vms import edits
 from tests.careless.vms.clusters import MEMBERS, PAIR, VmCluster
 
 _UP = "up --stack {stack}"
+_REPLACE = "replace {target} --stack {stack}"
 
 
 def _apply(edit: edits.Edit, trial: Trial) -> None:
@@ -17,8 +18,8 @@ def _apply(edit: edits.Edit, trial: Trial) -> None:
 
 def _up(edit: edits.Edit) -> Command:
     """The VM oracle compares the VMs with the stack file, so only a node that leaves or joins has another effect."""
-    has_effect = effects.has_joined if "vmId" in edit.keys else effects.has_state
-    return Command(edit.name, _UP, has_effect, Trait.NONE, PAIR, edit.erases(PAIR), partial(_apply, edit))
+    line, has_effect = (_REPLACE, effects.has_joined) if "vmId" in edit.keys else (_UP, effects.has_state)
+    return Command(edit.name, line, has_effect, Trait.NONE, PAIR, edit.erases(PAIR), partial(_apply, edit))
 
 
 def _lose_host(trial: Trial) -> None:
@@ -38,9 +39,7 @@ VM_COMMANDS = (
     *map(_up, edits.EDITS),
     _rebuild("rebuild", PAIR),
     _rebuild("rebuild-member", MEMBERS),
-    Command(
-        "replace", "replace {target} --stack {stack}", effects.has_joined, Trait.NONE, PAIR, ((PAIR.target, "system"),)
-    ),
+    Command("replace", _REPLACE, effects.has_joined, Trait.NONE, PAIR, ((PAIR.target, "system"),)),
     Command(
         "recover",
         "recover --stack {stack} --talosconfig {talosconfig}",

@@ -36,6 +36,7 @@ class Edit:
         return tuple((cluster.target, disk) for disk in self.loses)
 
 
+_RETIRED = {name: keys | {"retire": True} for name, keys in VOLUMES.items()}
 UNCHANGED = Edit("unchanged", {})
 RESIZE = Edit("resize", {"memory": 6144})
 GROW = Edit("grow", {"diskSize": 64})
@@ -43,7 +44,7 @@ MOVE = Edit("move", {"datastore": "ssd"})
 CACHE = Edit("cache", {"diskCache": "writeback"})
 MOVE_AND_CACHE = Edit("move-and-cache", MOVE.keys | CACHE.keys)
 ADD_VOLUME = Edit("add-volume", {"volumes": VOLUMES | {"pgdata": {"slot": 2, "size": 100, "filesystem": "none"}}})
-DROP_VOLUME = Edit("drop-volume", {"volumes": {}}, loses=tuple(VOLUMES))
+DROP_VOLUME = Edit("drop-volume", {"volumes": _RETIRED}, loses=tuple(VOLUMES))
 MIGRATE = Edit("migrate", {"host": "pve3"})
 MIGRATE_AND_MOVE = Edit("migrate-and-move", {"host": "pve3", "datastore": "local-zfs"})
 """Only the new host has that datastore."""

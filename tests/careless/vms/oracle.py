@@ -216,7 +216,8 @@ def _differences(topology: Json, state: Json) -> Iterator[Difference]:
 
 def _wanted(node: Json, platform: Json) -> Json:
     wanted = {key: node[key] for key in ("name", "host", "cores", "memory")} | {"running": True}
-    sizes = {_SYSTEM_DISK: node["diskSize"]} | {f"scsi{it['slot']}": it["size"] for it in node["volumes"].values()}
+    kept = (volume for volume in node["volumes"].values() if not volume.get("retire"))
+    sizes = {_SYSTEM_DISK: node["diskSize"]} | {f"scsi{volume['slot']}": volume["size"] for volume in kept}
     for interface, size in sizes.items():
         wanted[f"{interface} size"] = size
         wanted[f"{interface} datastore"] = node.get("datastore", platform["datastore"])

@@ -6,6 +6,7 @@ import pulumi
 import pytest
 from talos_stacks.components.update import running_nodes
 
+from talos_stacks.state.update_records import BegunUpdate, Targets
 from tests.advice.reading import replaced_urns
 from tests.components.platforms.engine import Step
 from tests.components.platforms.running import WORKER, cluster, erased
@@ -92,3 +93,14 @@ def test_vm_without_a_stored_config_can_be_corrected_unless_it_runs(running, ans
     assert erased(stack.preview(topology, urns)) == {Step("replace", "VmLegacy", WORKER)}
     answers.return_value = False
     assert erased(stack.preview(topology)) == {Step("replace", "VmLegacy", WORKER)}
+
+
+@pytest.mark.parametrize(
+    ("worker", "problem"),
+    [({"bootVolume": None}, "would replace the VM"), ({"volumes": None}, "has no entry for the volume")],
+)
+def test_silent_node_keeps_its_data_after_a_failed_retirement(running, monkeypatch, worker, problem):
+    begun = BegunUpdate({WORKER: Targets(is_leaving=True)})
+    stack = without_config(running("openstack"))
+    monkeypatch.setattr(BegunUpdate, "of", lambda _: begun)
+    assert problem in error_of(stack, cluster("openstack", **worker))

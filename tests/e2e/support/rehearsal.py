@@ -19,6 +19,7 @@ from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.rehearsal.update import Promise, broken_promises
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import read
+from talos_stacks.state import StateIndex
 from tests.checkout import ROOT
 from tests.e2e.support import runner
 from tests.versions import DEFAULT
@@ -207,6 +208,10 @@ class Rehearsal:
     def up(self, *arguments: str, fails: bool = False) -> str:
         """Run ``pulumi up`` without a preview."""
         return self.pulumi(*UP, *arguments, fails=fails)
+
+    def replacing(self, name: str) -> list[str]:
+        """Return the options with which plain Pulumi replaces a node's machine."""
+        return [word for urn in StateIndex(self.state()).replacement_urns()[name] for word in ("--replace", urn)]
 
     def steps(self, *arguments: str) -> dict[str, str]:
         """Run a preview, and return the operation for each resource that would change, by ``Kind name``."""

@@ -1,0 +1,143 @@
+"""No change or removal of a key erases a node, a VM or a volume, unless that key is `retire`.
+
+The keys come from the models: ``test_every_key.py`` fails until a new one is in ``key_changes.yaml``.
+"""
+
+import re
+from functools import partial
+
+import pulumi
+import pytest
+
+from talos_stacks.core import tokens
+from talos_stacks.lifecycle.inputs import UNKNOWN
+from talos_stacks.lifecycle.node_removal.spec import replacement_reasons
+from talos_stacks.simulator.fake_providers import values
+from talos_stacks.topology.platforms import PLATFORMS
+from tests.components import every_key
+from tests.components.every_key import edited, locations, section
+from tests.components.platforms.plugin import StepError
+from tests.components.platforms.running import erased
+from tests.components.platforms.running import first_updates as first_updates
+from tests.components.platforms.running import running as running
+from tests.components.platforms.running import without_nodes as without_nodes
+
+pytestmark = pytest.mark.slow
+
+NEEDS_NO_PLATFORM = ("backup", "bootstrap", "imported", "remoteAccess", "secrets")
+"""The sections that read files or connect to other hosts, and that no resource of a platform depends on."""
+ONLY_IN_CONFIG = re.compile(r"\b(data|kubelet|link|manifests|oidc|otherLinks|proxy|registryMirrors|rollout)\.")
+"""The sections whose single keys reach only the nodes. Each is still removed as a whole."""
+OF_PLATFORM = re.compile(r"\w+ (platform|nodes)\b")
+SLOW_SECTIONS = ("bootstrapNode", "kubelet", "manifests", "talosAccess")
+OTHER_ID = "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c99"
+WORKER_EDITS = {
+    "bare-metal": {},
+    "openstack": {"adopt": {"adopt": OTHER_ID}},
+    "proxmox": {"adopt": {"adopt": True, "vmId": 501}},
+    "scaleway": {"rootVolume.type": {"rootVolume": {"size": 40, "type": "l_ssd"}}},
+}
+"""Changes of the keys that the stacks with every key cannot set or change."""
+
+
+def deployable(topology):
+    kept = {key: value for key, value in topology.items() if key not in NEEDS_NO_PLATFORM}
+    return kept | {"secrets": {"generate": True}}
+
+
+def reduced(topology, *, has_volumes):
+    """Return a stack that previews faster. A worker without volumes shows that its VM is guarded for its own sake."""
+    kept = {key: value for key, value in deployable(topology).items() if key not in SLOW_SECTIONS}
+    kept["zones"] = {"c": kept["zones"]["c"]}
+    if "nodes" in kept:
+        dropped = ("otherLinks",) if has_volumes else ("otherLinks", "volumes")
+        kept["nodes"] = [{key: node[key] for key in node if key not in dropped} for node in kept["nodes"][2:]]
+    return kept
+
+
+def with_value(kind, location, change):
+    """Return the stack with the result of ``change`` in place of a value. None removes the value."""
+    topology = container = every_key.stack(kind)
+    for step in location[:-1]:
+        container = container[step]
+    container[location[-1]] = change(container[location[-1]])
+    if container[location[-1]] is None:
+        del container[location[-1]]
+    return topology
+
+
+def mistyped(value):
+    """Return a smaller number, or a text with another last character. Other values stay."""
+    if type(value) is int:
+        return value // 2
+    return f"{value[:-1]}9" if isinstance(value, str) else value
+
+
+def edits_of(kind):
+    """Yield the stack with each key changed and mistyped, and without each key, section and list item."""
+    found = locations(kind)
+    for key in sorted(found.keys() | section(kind, "instead").keys()):
+        yield f"change {key}", edited(kind, key)
+    for key, location in found.items():
+        if key not in section(kind, "edits"):
+            yield f"mistype {key}", with_value(kind, location, mistyped)
+    for key, keys in {"role": {"role": "controlplane"}, **WORKER_EDITS[kind]}.items():
+        yield f"change nodes.*.{key}", with_value(kind, ("nodes", -1), lambda node, keys=keys: node | keys)
+    prefixes = {location[:length]: None for location in found.values() for length in range(1, len(location) + 1)}
+    for location in prefixes:
+        yield f"remove {'.'.join(map(str, location))}", with_value(kind, location, lambda _: None)
+
+
+def distinct_edits():
+    """Yield the keys of a platform and of its nodes for every run, and those that all platforms share for the night."""
+    for kind in PLATFORMS:
+        seen, whole = [], every_key.stack(kind)
+        for name, topology in edits_of(kind):
+            is_of_platform = OF_PLATFORM.match(name)
+            prepare = partial(reduced, has_volumes="volumes" in name) if is_of_platform else deployable
+            old, new = prepare(whole), prepare(topology)
+            if not ONLY_IN_CONFIG.search(name) and new != old and new not in seen:
+                seen.append(new)
+                marks = () if is_of_platform else pytest.mark.exhaustive
+                yield pytest.param(kind, old, new, id=f"{kind}: {name}", marks=marks)
+
+
+def reset_nodes(stack):
+    """Return the Memberships that the last preview would delete or replace."""
+    names = []
+    for urn, old in stack.state.items():
+        if old["type"] == tokens.MEMBERSHIP:
+            new = stack.planned.get(urn, {}).get("inputs", {})
+            inputs = {key: UNKNOWN if value is values.UNKNOWN else value for key, value in new.items()}
+            names += [urn] if not inputs or replacement_reasons(old["inputs"], inputs) else []
+    return names
+
+
+@pytest.mark.parametrize(
+    "prepare",
+    [
+        pytest.param(partial(reduced, has_volumes=True), id="with volumes"),
+        pytest.param(partial(reduced, has_volumes=False), id="without volumes"),
+        pytest.param(deployable, id="whole", marks=pytest.mark.exhaustive),
+    ],
+)
+@pytest.mark.parametrize("kind", PLATFORMS)
+def test_stack_with_every_key_is_accepted(running, kind, prepare):
+    topology = prepare(every_key.stack(kind))
+    stack = running(kind, topology)
+    assert stack.preview(topology) == reset_nodes(stack) == []
+
+
+@pytest.mark.parametrize(("kind", "deployed", "topology"), list(distinct_edits()))
+def test_no_key_erases_anything_unless_it_is_retire(running, kind, deployed, topology):
+    stack = running(kind, deployed)
+    try:
+        steps = stack.preview(topology)
+    except (pulumi.RunError, StepError):
+        # Without a preview, the update would have taken the steps before the error.
+        assert "'retire': True" not in str(topology) and not erased(stack.steps)
+        return
+    retires_node = any(node.get("retire") for node in topology["nodes"])
+    deletes_volume = kind == "openstack" and "'retire': True" in str(topology)  # Elsewhere, its disk stays.
+    assert bool(reset_nodes(stack)) is retires_node
+    assert bool(erased(steps)) is (deletes_volume or (retires_node and kind != "bare-metal"))
