@@ -36,6 +36,7 @@ from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.state import StateIndex, reveal
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.exposure import with_deployed_exposure
 from talos_stacks.state.update_records import KNOWN_FINDINGS
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.manifests import Manifests
@@ -151,10 +152,10 @@ class KnownFindings:
 
         A finding that comes from no check of the machine configs is known as soon as any node is deployed.
         """
+        if finding.check in (firewall.SECURITY_GROUPS, firewall.PORT_FORWARDS) and self.state.kubeconfig:
+            return finding_key(finding) in self.keys  # A node that is imported later does not excuse a new exposure.
         if self._is_taken_over(finding):
             return True
-        if finding.check in (firewall.SECURITY_GROUPS, firewall.PORT_FORWARDS) and not self.state.nodes:
-            return bool(self.resources.machines)  # They are exposed until they get their config.
         if finding.check not in SCOPES or not self.state.nodes:
             return bool(self.state.nodes)
         if finding.check == secrets.IN_PLAINTEXT:
@@ -203,7 +204,8 @@ class KnownFindings:
     @cached_property
     def _configs(self) -> list[FinalConfig]:
         """The deployed configs, each with a topology that has what the state knows instead of what is wanted."""
-        wanted, applied = self.plan.topology, self.state.nodes
+        wanted = with_deployed_exposure(self.plan.topology, self.state, self.resources)
+        applied = self.state.nodes
         nodes = tuple(node for node in wanted.nodes if node.name in applied)
         # The firewall's rules are in the configs.
         topology = wanted.model_copy(update={"nodes": nodes, "firewall": None, "manifests": self._manifests})

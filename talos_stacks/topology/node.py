@@ -192,9 +192,9 @@ class Platform(Model):
         return None
 
     @property
-    def opens_to_others(self) -> bool:
-        """Whether security groups alone stand between the nodes and a network that is not the stack's own."""
-        return False
+    def exposing_keys(self) -> tuple[str, ...]:
+        """The keys of ``platform`` that connect the nodes to a network which is not the stack's own."""
+        return ()
 
     @property
     def public_load_balancer(self) -> IPv4Address | None:

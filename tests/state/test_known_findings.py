@@ -12,6 +12,7 @@ from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.state.update_records import KNOWN_FINDINGS
+from talos_stacks.topology.port_forwards import forwarded_addresses
 from tests.components.changes.support import PARENT, deployed_resources
 from tests.e2e.support.small import small_cluster
 from tests.versions import CONTRACT_1_13
@@ -136,6 +137,7 @@ def known(desired, deployed=None, recorded=()):
         return {"urn": f"{PARENT}${kind}::{name}", "type": kind, "id": name, **properties}
 
     written = {key: json.dumps(item) for key, item in secret_objects(deployed.secret_manifests, {}).items()}
+    forwards = forwarded_addresses(deployed.topology)
     state = StateIndex(
         [
             *deployed_resources(deployed),
@@ -143,6 +145,7 @@ def known(desired, deployed=None, recorded=()):
                 resource(tokens.SCHEMATIC, one.id, inputs={"schematic": one.yaml})
                 for one in set(deployed.schematics.values())
             ),
+            resource("pulumi:providers:talos-lifecycle", "machines", inputs={"ways": json.dumps(forwards)}),
             resource(tokens.MANIFEST_SECRETS, "manifest-secrets", inputs={"secrets": written}),
             resource(tokens.MACHINE_SECRETS, "machine-secrets", outputs={KNOWN_FINDINGS: list(recorded)}),
         ]

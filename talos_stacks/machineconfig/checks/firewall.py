@@ -203,9 +203,12 @@ def _flannel_port(final: FinalConfig) -> int | None:
 def check_security_groups(final: FinalConfig) -> Iterator[Finding]:
     """Reject an OpenStack floating IP or existing network without a `firewall` that says who may connect."""
     platform, firewall = final.topology.platform, final.topology.firewall
-    has_public_address = platform.has_security_groups and any(address.is_global for address in final.node.addresses)
-    if firewall is None and (platform.opens_to_others or has_public_address):
-        message = f"{_missing_sources(final)}, so the security groups admit everyone, and anyone with a route {_RISK}"
+    # Each exposure has its own message, so that one which is deployed does not make another one known.
+    routes = [f"a route to platform.{key}" for key in platform.exposing_keys]
+    if any(address.is_global for address in final.node.addresses):
+        routes.append("a route to a node's public address")
+    for route in routes if firewall is None and platform.has_security_groups else ():
+        message = f"{_missing_sources(final)}, so the security groups admit everyone, and anyone with {route} {_RISK}"
         hint = "set it and firewall.kubernetesApi to the networks that you and your pipelines connect from"
         yield Finding.at(_TALOS_API, NOTHING, message, hint)
     is_public = firewall is not None and any(network.prefixlen == 0 for network in firewall.kubernetes_api)

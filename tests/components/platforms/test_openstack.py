@@ -394,6 +394,7 @@ def test_gateway_is_dropped_only_after_its_forwards_are_closed(
 ) -> None:
     old = cluster(platform(gateway={"address": "203.0.113.20"}))
     new = cluster(platform(gateway=gateway)) if gateway else cluster()
+    new["waivers"] = [{"check": "open-security-groups", "reason": "a test"}] if gateway else []
     (component,) = (item for item in stack.state.values() if item["type"] == tokens.OPENSTACK_PLATFORM)
     component["outputs"] = gateway_outputs(load(old))
     forward = PortForward(50121, "10.30.0.121", 50000)

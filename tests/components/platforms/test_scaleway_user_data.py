@@ -5,6 +5,7 @@ import pytest
 import yaml
 from talos_stacks.components.nodes.scaleway import MODULE
 
+from talos_stacks.core import tokens
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.machine.boot_session import load_user_data
@@ -141,6 +142,7 @@ def test_forwards_without_a_firewall_stop_a_new_stack_and_warn_in_an_existing_on
     with pytest.raises(pulumi.RunError, match=missing):
         stack.preview(raw)
     stack.up(raw | OPEN_FORWARDS)
+    stack.applied = [entry for entry in stack.state.values() if tokens.BRING_UP in entry["urn"]]
     assert stack.preview(raw) == [] and any(missing in line for line in warnings)
 
 

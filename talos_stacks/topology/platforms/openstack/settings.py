@@ -210,9 +210,10 @@ class OpenStackSettings(Platform):
         return f"{self.region} of {self.auth_url}"
 
     @property
-    def opens_to_others(self) -> bool:
-        """Whether the stack has a floating IP, or uses an existing network. Its own router lets no connection in."""
-        return self.has_security_groups and bool(self.floating_address or self.gateway or self.network)
+    def exposing_keys(self) -> tuple[str, ...]:
+        """The keys of the floating IPs and of an existing network. The stack's own router lets no connection in."""
+        values = {"network": self.network, "floatingAddress": self.floating_address, "gateway": self.gateway}
+        return tuple(key for key, value in values.items() if value)
 
     @property
     def public_load_balancer(self) -> IPv4Address | None:
