@@ -1,4 +1,4 @@
-"""Tell the command that runs a preview the old and the new values of the machines that may change."""
+"""The old and the new values of the machines that may change, for a preview and for the check of the drains."""
 
 import asyncio
 from collections.abc import Collection, Sequence
@@ -52,12 +52,31 @@ class MachinePlan:
         options = pulumi.ResourceHookOptions(on_dry_run=True)
         return prepend_hook(pulumi.ResourceHook("machine report", report, options), hooks)
 
+    async def find_resized(self) -> list[str]:
+        """Return the nodes whose machines get another size, CPU type or PCI device, and so reboot."""
+
+        async def is_resized(name: str) -> bool:
+            change = await self._compare(name)
+            if change is None or change.old is None or change.new is None:
+                return False
+            old, new = change.old, change.new
+            keys = old.settings.keys() & self._module.reboots.values()
+            has_new_setting = any(old.settings[key] != new.settings.get(key) for key in keys)
+            return has_new_setting or (old.cores, old.memory) != (new.cores, new.memory)
+
+        names = [node.name for node in self._topology.nodes if node.name in self._machines and not node.hold]
+        results = await asyncio.gather(*map(is_resized, names))
+        return [name for name, result in zip(names, results, strict=True) if result]
+
+    async def _compare(self, name: str) -> MachineChange | None:
+        return await self._module.compare_machine(self._platform, name) or self._compare_with_state(name)
+
     @cached_property
     def _known(self) -> OutputsLookup:
         return outputs_in(self._state)
 
     async def _report(self, name: str) -> None:
-        change = await self._module.compare_machine(self._platform, name) or self._compare_with_state(name)
+        change = await self._compare(name)
         if change and change.is_replaced:
             change = replace(change, lost_devices=await self._module.lost_devices(self._platform, name))
         if change:

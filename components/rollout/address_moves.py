@@ -18,6 +18,7 @@ from talos_stacks.lifecycle.address_move.run import NodeMove
 from talos_stacks.lifecycle.address_move.spec import Move
 from talos_stacks.lifecycle.health.lease import renewal_timeout
 from talos_stacks.lifecycle.health.polling import warn
+from talos_stacks.lifecycle.node.drain_preflight import require_drainable
 from talos_stacks.lifecycle.node.lease_gate import LeaseReader
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
@@ -72,6 +73,7 @@ class AddressMoves(LocatedNodes):
                 await self._locate(move)
             if not any(map(self._has_started, moves)):
                 await self._gates().hardware.check_all(self._located(moves[0].node), is_new=False)
+                await self._check_drains(moves)
             await self._clear_obstacles({move.node.name for move in moves})
             await self._open_firewalls(moves)
             for move in await self._in_order(moves):
@@ -83,6 +85,10 @@ class AddressMoves(LocatedNodes):
             if started := [move.node.name for move in moves if self._has_started(move)]:
                 lines.append(f"keep the new address of {join_names(started)} to finish the move, or `up` moves it back")
             raise OperationError("\n".join(lines)) from None
+
+    async def _check_drains(self, moves: Sequence[Move]) -> None:
+        drained = [NodeRef.of(self._located(move.node)) for move in moves]
+        await require_drainable(self._topology, drained, self._control_planes, self._credentials, log_progress)
 
     async def _in_order(self, moves: Sequence[Move]) -> list[Move]:
         """Put the started moves first. Within a role, unhealthy nodes precede the others, which would wait for them."""

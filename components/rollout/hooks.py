@@ -195,11 +195,13 @@ class Rollout:
         self._gates = Gates(context, self.probe)
         self.time_limit = TimeLimit(context, self.planner, deadline)
         self._pairs = pairs = HookPairs(context, self.planner, self._gates, self.time_limit)
-        self._preparation = preparation = Preparation(context, pairs, topology, leaving)
-        self._machines = MachineHooks(pairs, preparation, power or PowerBehavior())
+        power = power or PowerBehavior()
+        self._preparation = preparation = Preparation(context, pairs, topology, leaving, power.find_resized)
+        self._machines = MachineHooks(pairs, preparation, power)
         self._upgrades = UpgradeHooks(pairs, preparation)
         self._configs = ConfigHooks(pairs, preparation)
         self.etcd_exists = preparation.etcd_exists
+        self.check_drains = preparation.check_drains
         self.remove_leftover_cordons = preparation.remove_leftover_cordons
         self.grow_volumes = self._machines.grow_volumes
         self.check_no_node_reverted = self._gates.migration.check_no_node_reverted
@@ -320,6 +322,11 @@ class Rollout:
 
         with as_run_error(NotReady, KubernetesError):
             await self._gates.migration.successors.wait_for_all()
+
+    async def check_retirements(self) -> None:
+        """Check the drains of the nodes that leave, unless an earlier step has. Raises ``pulumi.RunError``."""
+        if self._state.memberships - self._context.held - {node.name for node in self._topology.nodes}:
+            await self.check_drains()
 
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""

@@ -1,6 +1,6 @@
 """The hooks around a change that a platform's provider makes to a node's machine."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -47,6 +47,8 @@ class PowerBehavior:
     """Returns whether the platform would start a node's machine again after Talos has shut down, as HA does."""
     is_unnoticed: Callable[[pulumi.ResourceHookArgs], bool] = lambda _: False
     """Returns whether an update changes nothing that a running node uses."""
+    find_resized: Callable[[], Awaitable[Collection[str]]] | None = None
+    """Returns the nodes whose machines are known to be powered off by this update, before their hooks run."""
 
 
 class MachineHooks(NodeHooks):

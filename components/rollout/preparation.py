@@ -1,13 +1,14 @@
 """What an update does once, before the first node gets a rollout slot."""
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 
 import pulumi
 
 from talos_stacks.clients.talos import NotReady, TalosError
 from talos_stacks.clients.talos.machine_config import COMPONENTS, PROXY
 from talos_stacks.core.concurrency import Once
+from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -21,6 +22,7 @@ from talos_stacks.machineconfig.network_changes import network_changes
 from talos_stacks.machinery.releases.versions import Contract, image_version
 from talos_stacks.topology import Node, Topology
 
+from ..runtime.messages import as_run_error
 from .context import RolloutContext, RolloutPart
 from .hook_pairs import HookPairs
 from .upgrade_preflight import UpgradePreflight
@@ -116,17 +118,30 @@ def _minor(image: str) -> Contract | None:
 class Preparation(RolloutPart):
     """Any hook may be the first to ask for a step here. The others then wait for its result."""
 
-    def __init__(self, context: RolloutContext, pairs: HookPairs, whole: Topology, leaving: Collection[object]) -> None:
-        """``whole`` includes the held nodes. ``leaving`` are the control planes that this update removes."""
+    def __init__(
+        self,
+        context: RolloutContext,
+        pairs: HookPairs,
+        whole: Topology,
+        leaving: Collection[object],
+        find_resized: Callable[[], Awaitable[Collection[str]]] | None = None,
+    ) -> None:
+        """``whole`` includes the held nodes. ``leaving`` are the control planes that this update removes.
+
+        ``find_resized`` returns the nodes that the platform is going to reboot, which the plan does not know.
+        """
         super().__init__(context)
         self._pairs = pairs
         self._gates = pairs.gates
         self._whole = whole
+        self._find_resized = find_resized
         self._preflight = UpgradePreflight(context, self._gates.probe)
         self._repair = UpgradeRepair(context, pairs)
         self.retiring = [node for node in whole.retiring if node in leaving or node.name in self._state.memberships]
         """The retiring nodes that may still be in the cluster."""
         self._etcd_exists = Once(self._gates.probe.etcd_exists)
+        self.check_drains = Once(self._check_drains)
+        """Raises ``pulumi.RunError`` if a pod or a VM would stop the drain of any node of this update."""
         self.prepare_cluster = Once(self._prepare_cluster)
         """Opens the firewalls for the joining nodes, and removes the dead retiring ones."""
         self._nodes_repaired = Once(self._repair_nodes)
@@ -174,6 +189,7 @@ class Preparation(RolloutPart):
 
     async def start_kubernetes_upgrade(self) -> None:
         """Give the nodes what the provider's preflight and pulls need from the new configs."""
+        await self.check_drains()
         await self._nodes_repaired()
         await self._pairs.shared_drain.pull_settings.apply_to_all(StepKind.KUBERNETES)
 
@@ -201,7 +217,32 @@ class Preparation(RolloutPart):
 
         await asyncio.gather(*map(remove, self.retiring))
 
+    async def _check_drains(self) -> None:
+        """A partial update does not tell which nodes it selects, and a migration must not stop before a successor."""
+        from talos_stacks.lifecycle.node.drain_preflight import require_drainable  # not needed in a preview
+
+        if not self._state.is_bootstrapped or self._topology.migration or is_partial_update(pulumi.get_stack()):
+            return
+        plan = await self._pairs.planner.plan()
+        names = {*plan.drained, *(await self._find_resized() if self._find_resized else ())}
+        # A worker that joins repairs nothing, but a control plane may restore etcd's redundancy.
+        machines = {node.name: NodeRef.of(node) for node in self._topology.controlplanes}
+        machines |= {name: NodeRef(name, address) for name, address in self._state.locations.items()}
+        drained = [machines[name] for name in sorted(names & machines.keys())]
+        if not drained or not await self.etcd_exists():
+            return
+        with as_run_error(OperationError):
+            await require_drainable(
+                self._topology,
+                drained,
+                [NodeRef.of(node) for node in self._control_planes],
+                await self._credentials(),
+                self._wait_options.report,
+                changing=[machines[name] for name in plan.steps if name in machines],
+            )
+
     async def _prepare_cluster(self) -> None:
+        await self.check_drains()
         async with self._uncordoning:  # waits for the early removal of leftover cordons
             await self._gates.firewalls.open_all()
         await self.remove_dead_nodes()

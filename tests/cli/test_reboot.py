@@ -103,7 +103,8 @@ def test_update_that_starts_stops_the_reboot_before_the_next_node(run, memory):
 def test_command_lists_its_losses_before_it_asks_and_needs_the_lock(run, memory, command):
     memory.kubernetes.add_pod("debug", "w1", owner="")
     code, _, err = run(*command)
-    assert code == 1 and re.search(r"w1: pods that no controller recreates: default/debug\n.*nothing was done", err)
+    assert code == 1 and re.search(r"no drain will begin .*\n  w1: pods .*: default/debug\n.*\n.*nothing was done", err)
+    assert "will be lost" not in err
     lock_stack()
     code, _, err = run(*command, "--yes")
     assert code == 1 and "demo is locked" in err

@@ -20,6 +20,7 @@ from talos_stacks.engine.stack_lock import hold_stack_lock, remove_killed_comman
 from talos_stacks.engine.stack_state import StackState, read_imported_secrets
 from talos_stacks.engine.statefiles import can_read_locks
 from talos_stacks.engine.tools import PULUMI, find_tool
+from talos_stacks.lifecycle.node.drain_preflight import drain_guard_of
 from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_losses
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import routes_during_moves
@@ -94,8 +95,13 @@ def loss_lines(
     erased: Collection[str] = (),
     old_addresses: Mapping[str, str] | None = None,
     kept: Collection[str] = (),
+    *,
+    is_repair: bool = False,
 ) -> list[str]:
-    """Return the lines that warn of what is lost when these nodes are drained and erased, except for ``kept``."""
+    """Return the lines that warn of what is lost when these nodes are drained and erased, except for ``kept``.
+
+    They also name the pods and VMs that stop a drain. None stops that of a repair.
+    """
     topology = context.topology
     kubeadm = topology.migration.kubeadm.nodes if topology.migration else ()
     known: list[Node | KubeadmNode] = [*topology.nodes, *topology.retiring, *kubeadm]
@@ -106,9 +112,11 @@ def loss_lines(
     moving = old_addresses or {}
     # After an interrupted move, a control plane may have its new address already.
     servers = [*context.members, *(NodeRef.of(node) for node in topology.controlplanes if node.name in moving)]
+    guard = None if is_repair else drain_guard_of(topology)
     with routes_during_moves(topology, moving):
-        lines = run_async(lambda: describe_losses([*machines.values()], erased, servers, context.credentials, kept))
-    return [f"{WARNING_PREFIX}{lines[0]}", *lines[1:]] if lines else []
+        return run_async(
+            lambda: describe_losses([*machines.values()], erased, servers, context.credentials, kept, guard)
+        )
 
 
 def warn_about_erased_disks(

@@ -10,7 +10,7 @@ from talos_stacks.lifecycle.health.polling import QUICK_PROBE
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.workload.presets import find_checks
-from talos_stacks.lifecycle.workload.probe import WorkloadProbe
+from talos_stacks.lifecycle.workload.probe import Scope, WorkloadProbe
 from talos_stacks.lifecycle.workload.spec import is_skipped
 
 
@@ -27,6 +27,7 @@ async def _observe(context: ClusterContext, desired: DesiredState) -> tuple[str,
         return problems
     async with QUICK_PROBE.client_pool(context.credentials) as client_pool:
         api = await ready_api(client_pool, context.members, context.members[0], QUICK_PROBE)
-        checks = await find_checks(api, health_checks_of(context.topology))
-        unmet = await WorkloadProbe(checks, needs_proof=False).poll(api)
+        settings = health_checks_of(context.topology)
+        scope = Scope(excluded_namespaces=settings.workloads.excluded_namespaces)
+        unmet = await WorkloadProbe(await find_checks(api, settings), scope, needs_proof=False).poll(api)
     return (f"a health check fails: expected {unmet.waiting_for}, but {unmet.seen}",) if unmet else ()

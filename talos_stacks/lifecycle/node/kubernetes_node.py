@@ -6,7 +6,7 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, Node, drain, nodes
 from talos_stacks.clients.kubernetes.drain import (
@@ -15,9 +15,9 @@ from talos_stacks.clients.kubernetes.drain import (
     NoNodeError,
     ReplacementError,
     has_workload_pods,
-    is_unmanaged,
     pods_to_evict,
 )
+from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import PlacementChange
 from talos_stacks.clients.kubernetes.pods import delete_daemon_pods_at
 from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
@@ -43,10 +43,10 @@ from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node import load_balancers
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, CORDON, FOREIGN_CORDON, TALOSCTL_CORDON, Marker
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
-from talos_stacks.lifecycle.workload import store
+from talos_stacks.lifecycle.workload import casualties, copy_record, store
 from talos_stacks.lifecycle.workload.longhorn import ErasedDiskWatch, find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.lifecycle.workload.presets import find_checks
-from talos_stacks.lifecycle.workload.probe import WorkloadProbe
+from talos_stacks.lifecycle.workload.probe import Scope, WorkloadProbe
 from talos_stacks.lifecycle.workload.record import LABELS, TAINTS, RecoveryRecord
 from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
 from talos_stacks.state.report import ProgramReport, send
@@ -79,6 +79,7 @@ class MachineNode:
         self._client_pool = client_pool
         self._wait_options = wait_options
         self._has_pods_left = False
+        self._copies_at_stake: copy_record.Counts = {}
         self._checked_api: Client | None = None
         self._checked_at = 0.0
         self._runs_workload = not task.is_control_plane or task.health_checks.has_schedulable_control_planes
@@ -137,19 +138,17 @@ class MachineNode:
             self._has_pods_left = True
             await self._leave_load_balancers(await self.read())
 
-    async def require_controllers(self) -> None:
-        """Raise OperationError if a drain would delete a pod that no controller recreates, unless that is allowed."""
+    async def require_no_casualties(self) -> None:
+        """Raise OperationError if a drain would end a pod or a VM permanently, unless that is allowed."""
         task, check = self._task, self._task.health_checks.workloads
-        if not task.drain_timeout or not check.is_enabled or is_skipped():
-            return
-        pods: Sequence[Mapping[str, Any]] = await self._call_by_name(pods_to_evict, [])
-        lost = [pod["metadata"] for pod in pods if is_unmanaged(pod)]
-        excluded = check.excluded_namespaces
-        if names := [f"{pod['namespace']}/{pod['name']}" for pod in lost if pod["namespace"] not in excluded]:
+
+        async def find(client: Client, name: str) -> list[Reference]:
+            return await casualties.find_protected(client, await pods_to_evict(client, name), check)
+
+        if casualties.is_guarded(task.drain_timeout, check) and (found := await self._call_by_name(find, [])):
             raise OperationError(
-                f"{label(task.machine)}: was not drained, because no controller would recreate these pods:"
-                f" {join_names(sorted(names), limit=10)}; delete them, or add their namespace to"
-                f" rollout.workloadCheck.excludeNamespaces, and run the command again; to evict them once, set {SKIP}=1"
+                f"{label(task.machine)}: was not drained, because it has {'; '.join(casualties.describe(found))};"
+                f" {casualties.describe_fix(found)}"
             )
 
     async def require_other_replicas(self, *, before_drain: bool = False, kept: Collection[str] = ()) -> None:
@@ -180,7 +179,8 @@ class MachineNode:
 
     async def find_workload_problem(self, checks: Sequence[Check]) -> Unmet | None:
         """Poll health checks once, however old the status is, and return what fails."""
-        return await WorkloadProbe(checks, needs_proof=False).poll(await self._api())
+        scope = Scope(excluded_namespaces=self._task.health_checks.workloads.excluded_namespaces)
+        return await WorkloadProbe(checks, scope, needs_proof=False).poll(await self._api())
 
     async def wait_for_workload(self, *, before_drain: bool = False) -> None:
         """Wait for the health checks, if the node runs a workload. After its outage, the Node should be uncordoned."""
@@ -195,7 +195,8 @@ class MachineNode:
         self._runs_workload = self._runs_workload or is_schedulable or await self.has_workload_pods()
         if not self._runs_workload:
             return
-        probe = WorkloadProbe(checks, going_down=node.name if node and before_drain else "")
+        excluded = self._task.health_checks.workloads.excluded_namespaces
+        probe = WorkloadProbe(checks, Scope((node or self._task.machine).name, before_drain, excluded))
         erased_disks = ErasedDiskWatch(checks, self._wait_options.report)
 
         async def poll() -> Unmet | None:
@@ -209,6 +210,7 @@ class MachineNode:
         timeout = self._task.health_checks.timeout or DEFAULT_TIMEOUT
         wait_options = replace(self._wait_options, timeout=timeout, backoff=WORKLOAD_BACKOFF)
         await poll_until(self._task.machine, poll, wait_options)
+        self._copies_at_stake = probe.copies_at_stake if before_drain else {}
 
     async def has_workload_pods(self) -> bool:
         return await self._call_by_name(has_workload_pods, default=False)
@@ -242,6 +244,8 @@ class MachineNode:
             return client, node
 
         client, node = await self._with_retries(cordon)
+        if self._copies_at_stake:  # after the cordon, which keeps the checks of other nodes from removing the entry
+            await self._with_retries(partial(copy_record.add_entry, node=node.name, counts=self._copies_at_stake))
         if node.unschedulable and TALOSCTL_CORDON in node.annotations and CORDON not in node.annotations:
             send(ProgramReport(deviating=[self._task.machine.name]))
             warn(

@@ -5,7 +5,7 @@
 3. Wait for the health checks, then cordon and drain the Node. Only a Node that is not ready skips this, or a control
    plane while an etcd alarm keeps Kubernetes from writing. An erasure first notes the workloads that have to come back,
    which `NodeRunner` does for every other change.
-4. Check that no pod lacks a controller, and before an erasure that the node has no last replica of a volume.
+4. Check that every pod and VM would come back, and before an erasure that the node has no last replica of a volume.
 5. For a control plane, take the quorum lock, check quorum again, and hand over the VIP and etcd leadership.
 6. Run the action. If anything up to here fails, uncordon the Node.
 7. Once the node is back, uncordon it, and wait for the health checks.
@@ -236,7 +236,7 @@ class NodeOutage:
             self._warn(f"goes down without {skipped}, because {obstacle}")
             return
         if is_ready and disruption is not Disruption.REJOIN:  # The others may be repairs.
-            await self.node.require_controllers()
+            await self.node.require_no_casualties()
         if disruption in _ERASURES and not self.gates.recovery.is_required(self._machine):
             await self._note_workloads(disruption)
         await self.node.drain(is_repair=not is_ready or disruption in (Disruption.REJOIN, Disruption.ROLLBACK))

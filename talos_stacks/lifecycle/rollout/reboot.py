@@ -9,6 +9,7 @@ from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import Report, WaitOptions, all_of
 from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.node.drain_preflight import require_drainable
 from talos_stacks.lifecycle.node.kubernetes_node import operation_context
 from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
 from talos_stacks.lifecycle.node.open_records import Work, read_open_records
@@ -72,6 +73,8 @@ class RollingReboot:
             return
         members = [NodeRef.of(node) for node in self._members]
         interrupted = await self._find_interrupted(nodes, members)
+        drained = [NodeRef.of(node) for node in nodes]
+        await require_drainable(self._topology, drained, members, self._credentials, self._wait_options.report)
         change = NodeChange(_COMMAND, nodes=names, takes_down=True)
         async with forgetting_command(_COMMAND, members, self._credentials):
             for is_controlplane in (True, False):

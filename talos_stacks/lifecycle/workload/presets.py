@@ -1,12 +1,12 @@
 """The built-in health checks. Each needs evidence that a healthy status is newer than the last disruption.
 
-The fields and the timing are from the source of Rook (d0c3b9ce6), longhorn-manager (5ddaa369f) and CloudNativePG
-(a95a534db).
+The fields and the timing are from the source of Rook (70af48482), longhorn-manager (0acbb5628) and CloudNativePG
+(984ce213d).
 """
 
 import contextlib
-from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -14,6 +14,7 @@ from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.controllers import Controller
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.kubernetes.pods import is_active, is_ready
+from talos_stacks.lifecycle.workload import ceph_health
 from talos_stacks.lifecycle.workload.spec import Check, HealthChecks
 
 
@@ -45,6 +46,10 @@ def reference(obj: Object) -> Reference:
     return Reference(obj["kind"], obj["metadata"].get("namespace", ""), obj["metadata"]["name"])
 
 
+def is_being_deleted(obj: Object) -> bool:
+    return bool(field_of(obj, "metadata.deletionTimestamp"))
+
+
 def field_of(obj: Object, path: str) -> Any:
     """Return the value at a dotted path, or None if it is missing."""
     value: Any = obj
@@ -71,82 +76,62 @@ class Copy:
     is_healthy: bool
 
 
-Copies = dict[Reference, list[Copy]]
-
-
-def lacks_only(node: str, copies: Sequence[Copy]) -> bool:
-    """Return whether the node has all the unhealthy copies and no healthy one, so that its outage costs nothing."""
-    unhealthy = {copy.node for copy in copies if not copy.is_healthy}
-    return unhealthy == {node} and Copy(node, is_healthy=True) not in copies
-
-
-def is_replica_usable(replica: Object) -> bool:
-    """Return whether Longhorn reports a replica as running and complete. It clears healthyAt before a rebuild."""
-    is_running = field_of(replica, "status.currentState") == "running" and not field_of(replica, "spec.failedAt")
-    return is_running and bool(field_of(replica, "spec.healthyAt"))
-
-
-async def find_replicas(client: Client, volumes: Sequence[Object]) -> Copies:
-    """Return the replicas of some Longhorn volumes. One without a node is only the attempt to replace another."""
-    found = defaultdict(list)
-    for replica in await select(client, Check(api_version=volumes[0]["apiVersion"], kind="Replica")):
-        if node := field_of(replica, "spec.nodeID"):
-            found[field_of(replica, "spec.volumeName")].append(Copy(node, is_replica_usable(replica)))
-    return {
-        reference(volume): _with_missing(found[reference(volume).name], field_of(volume, "spec.numberOfReplicas"))
-        for volume in volumes
-    }
-
-
-async def find_osds(client: Client, clusters: Sequence[Object]) -> Copies:
-    return {reference(cluster): await _pods(client, cluster, {"app": "rook-ceph-osd"}) for cluster in clusters}
-
-
-async def find_instances(client: Client, clusters: Sequence[Object]) -> Copies:
-    copies = {}
-    for cluster in clusters:
-        labels = {"cnpg.io/cluster": reference(cluster).name, "cnpg.io/podRole": "instance"}
-        pods = await _pods(client, cluster, labels)
-        copies[reference(cluster)] = _with_missing(pods, field_of(cluster, "spec.instances"))
-    return copies
-
-
-async def _pods(client: Client, owner: Object, labels: dict[str, str]) -> list[Copy]:
-    """A pod that cannot be scheduled still belongs to the node to which it is pinned."""
-    check = Check(api_version="v1", kind="Pod", namespace=reference(owner).namespace, labels=labels)
-    copies = []
-    for pod in filter(is_active, await select(client, check)):
-        pinned_to = (field_of(pod, "spec.nodeSelector") or {}).get("kubernetes.io/hostname", "")
-        copies.append(Copy(field_of(pod, "spec.nodeName") or pinned_to, is_ready(pod)))
-    return copies
-
-
-def _with_missing(copies: Iterable[Copy], wanted: int | None) -> list[Copy]:
-    existing = list(copies)
-    return existing + [Copy("", is_healthy=False)] * ((wanted or 1) - len(existing))
-
-
-Problems = dict[Reference, str]
-"""What is wrong with each object. It is empty or missing for a healthy one."""
 UNPROVEN = "its status may be older than its pods"
 """The problem of a healthy object without evidence. It passes once it has stayed healthy for a while."""
 LONGHORN = "longhorn.io/v1beta2"
 
 
 @dataclass(frozen=True)
+class Health:
+    """What a check has found out about one object.
+
+    Attributes:
+        problem: What is wrong with it. It is empty for a healthy object.
+        copies: Where its data is.
+        good: How many of the healthy copies are known to have been checked since they last started.
+        is_settled: Its operator is not in the middle of a repair or a switchover, and only copies are missing.
+        remedy: What a person has to do, if the problem does not end by itself.
+        application: The namespace of the one application that uses it, if there is only one.
+        is_everywhere: The outage of any node can harm it, even of one without a copy.
+    """
+
+    problem: str = ""
+    copies: Sequence[Copy] = ()
+    good: int = 0
+    is_settled: bool = False
+    remedy: str = ""
+    application: str = ""
+    is_everywhere: bool = False
+
+    def has_good_copy_on(self, node: str) -> bool:
+        return Copy(node, is_healthy=True) in self.copies
+
+    def lacks_only(self, node: str, needed: int) -> bool:
+        """Return whether the node has no healthy copy, and its repair alone would bring back the ``needed`` ones."""
+        own = self.copies.count(Copy(node, is_healthy=False))
+        healthy = sum(copy.is_healthy for copy in self.copies)
+        return own > 0 and not self.has_good_copy_on(node) and healthy + own >= needed
+
+
+Healths = dict[Reference, Health]
+"""It lacks the objects that have never had any data."""
+
+
+@dataclass(frozen=True)
 class Preset:
-    """The kind that a preset selects, and the functions that judge those objects and locate their data.
+    """The kind that a preset selects, and the function that judges those objects.
 
     ``heartbeat`` is the path of a field that changes with each status report, if the operator has one.
     ``installation_kind`` has objects wherever the system is installed, if it is normal for ``kind`` to have none.
+    ``counts_copies`` says that a drain records the good copies of its objects.
     """
 
     api_version: str
     kind: str
-    find_problems: Callable[[Client, Sequence[Object]], Awaitable[Problems]]
-    find_copies: Callable[[Client, Sequence[Object]], Awaitable[Copies]]
+    judge: Callable[[Client, Sequence[Object]], Awaitable[Healths]]
     heartbeat: str = ""
     installation_kind: str = ""
+    counts_copies: bool = True
 
     async def is_idle(self, client: Client, check: Check) -> bool:
         """Return whether a check that selects nothing has found the system without data, and not a wrong selector."""
@@ -155,39 +140,87 @@ class Preset:
         return bool(await select(client, replace(check, kind=self.installation_kind)))
 
 
-async def _check_ceph(_: Client, clusters: Sequence[Object]) -> Problems:
+async def _judge_ceph(client: Client, clusters: Sequence[Object]) -> Healths:
     """Rook copies `ceph status` every 60 s, and stamps it with lastChecked (pkg/operator/ceph/cluster/cephstatus.go).
 
-    It reports HEALTH_ERR if that command fails. A warning that the operator has muted leaves HEALTH_OK.
+    It reports HEALTH_ERR if that command fails. If the user has muted every warning, it reports HEALTH_OK.
     """
+    healths = {}
+    for cluster in clusters:
+        name = reference(cluster)
+        health, details = field_of(cluster, "status.ceph.health"), field_of(cluster, "status.ceph.details") or {}
+        codes = ceph_health.find_related(details)
+        if health == "HEALTH_OK" or (details and not codes):
+            healths[name] = Health()
+            continue
+        osds = await _pods(client, {"app": "rook-ceph-osd"}, name.namespace)
+        if health or osds:
+            causes = f" ({', '.join(codes)})" if codes else ""
+            healths[name] = Health(
+                problem=f"status.ceph.health is {health or 'missing'}{causes}, not HEALTH_OK",
+                copies=[_copy_in(pod) for pod in osds],
+                remedy=ceph_health.describe_remedy(codes),
+                is_everywhere=True,  # Any node may run a monitor, a manager or a metadata server.
+            )
+    return healths
 
-    def problem(cluster: Object) -> str:
-        health, details = field_of(cluster, "status.ceph.health"), field_of(cluster, "status.ceph.details")
-        causes = f" ({', '.join(sorted(details))})" if details else ""
-        return "" if health == "HEALTH_OK" else f"status.ceph.health is {health or 'missing'}{causes}, not HEALTH_OK"
 
-    return {reference(cluster): problem(cluster) for cluster in clusters}
-
-
-async def _check_longhorn(client: Client, volumes: Sequence[Object]) -> Problems:
+async def _judge_longhorn(client: Client, volumes: Sequence[Object]) -> Healths:
     """A Volume has no heartbeat, and stays healthy until its manager has polled the engine, at best within 5 s.
 
     But a replica is a process in an instance manager pod, and lastHealthyAt is when it last became writable
     (ReconcileEngineReplicaState in controller/volume_controller.go). If that pod started later, the status is old.
     """
-    pods = await _ready_pods(client, {"longhorn.io/component": "instance-manager"})
+    pods = await _pods(client, {"longhorn.io/component": "instance-manager"})
+    managers = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in pods if is_ready(pod)}
 
     def is_current(replica: Object) -> bool:
-        pod = pods.get((reference(replica).namespace, field_of(replica, "status.instanceManagerName")))
+        pod = managers.get((reference(replica).namespace, field_of(replica, "status.instanceManagerName")))
         healthy_at = field_of(replica, "spec.lastHealthyAt") or field_of(replica, "spec.healthyAt") or ""
-        return bool(pod and is_replica_usable(replica) and healthy_at >= _started_at(pod))
+        return bool(pod and _is_replica_usable(replica) and healthy_at >= _started_at(pod))
 
-    replicas = await select(client, Check(api_version=LONGHORN, kind="Replica"))
-    current = Counter(field_of(replica, "spec.volumeName") for replica in replicas if is_current(replica))
-    return {reference(volume): _volume_problem(volume, current[reference(volume).name]) for volume in volumes}
+    replicas = defaultdict(list)
+    for replica in await select(client, Check(api_version=LONGHORN, kind="Replica")):
+        replicas[field_of(replica, "spec.volumeName")].append(replica)
+    healths = {}
+    for volume in volumes:
+        own = replicas[reference(volume).name]
+        # A replica without a node is only the attempt to add one.
+        copies = [Copy(node, _is_replica_usable(item)) for item in own if (node := field_of(item, "spec.nodeID"))]
+        healths[reference(volume)] = _volume_health(volume, copies, sum(map(is_current, own)))
+    return healths
 
 
-def _volume_problem(volume: Object, current_replicas: int) -> str:
+def _is_replica_usable(replica: Object) -> bool:
+    """Return whether Longhorn reports a replica as running and complete. It clears healthyAt before a rebuild."""
+    is_running = field_of(replica, "status.currentState") == "running" and not field_of(replica, "spec.failedAt")
+    return is_running and bool(field_of(replica, "spec.healthyAt"))
+
+
+def _volume_health(volume: Object, copies: Sequence[Copy], current_replicas: int) -> Health:
+    """Longhorn creates a volume even if it has too few nodes, as for its default of three replicas on two workers.
+
+    That volume stays degraded, and its condition Scheduled is false (reconcileVolumeCondition and replenishReplicas).
+    """
+    wanted = field_of(volume, "spec.numberOfReplicas") or 1
+    is_sharded = field_of(volume, "spec.dataLayout.type") == "sharded"  # It has no replicas.
+    conditions = {item.get("type"): item.get("status") for item in field_of(volume, "status.conditions") or ()}
+    has_no_room = field_of(volume, "status.robustness") == "degraded" and conditions.get("Scheduled") == "False"
+    remedy = ""
+    if has_no_room and all(copy.is_healthy for copy in copies):
+        remedy = "give Longhorn another node with a usable disk, or lower the volume's numberOfReplicas"
+    return Health(
+        problem=_volume_problem(volume, 0 if is_sharded else wanted, current_replicas),
+        copies=copies,
+        good=min(current_replicas, wanted),
+        is_settled=has_no_room,
+        remedy=remedy,
+        application=field_of(volume, "status.kubernetesStatus.namespace") or "",
+        is_everywhere=is_sharded,
+    )
+
+
+def _volume_problem(volume: Object, wanted: int, current_replicas: int) -> str:
     state, robustness = field_of(volume, "status.state"), field_of(volume, "status.robustness")
     if state == "detached" and robustness != "faulted":  # no replica runs, and nothing is written
         return ""
@@ -195,38 +228,86 @@ def _volume_problem(volume: Object, current_replicas: int) -> str:
         return f"status.robustness is {robustness or 'missing'}, not healthy"
     if state != "attached":
         return f"status.state is {state or 'missing'}, not attached"
-    wanted = field_of(volume, "spec.numberOfReplicas") or 1
-    if current_replicas < wanted and field_of(volume, "spec.dataLayout.type") != "sharded":  # it has no replicas
+    if current_replicas < wanted:
         return f"only {current_replicas} of {wanted} replicas became healthy after their instance manager started"
     return ""
 
 
-async def _check_postgres(client: Client, clusters: Sequence[Object]) -> Problems:
+_POSTGRES_HEALTHY = "Cluster in healthy state"
+_POSTGRES_SETTLED = (
+    _POSTGRES_HEALTHY,
+    "Cluster upgrade delayed",
+    "Creating a new replica",
+    "Waiting for the instances to become active",
+)
+"""The phases in which the operator leaves the ready instances alone (api/v1/cluster_types.go)."""
+_POSTGRES_REMEDIES = {
+    # A cordon would make the operator switch over without the user (reconcileTargetPrimaryFromPods in replicas.go).
+    "Waiting for user action": "finish its supervised update with `kubectl cnpg promote` or `kubectl cnpg restart`",
+    "Not enough disk space": "enlarge the volumes of its instances",
+    "Invalid cluster definition": "correct the Cluster as its status.phaseReason says",
+    "Cluster has incomplete or invalid image catalog": "correct its image catalog",
+    "Cluster is unrecoverable and needs manual intervention": "repair the Cluster as its status.phaseReason says",
+}
+
+
+async def _judge_postgres(client: Client, clusters: Sequence[Object]) -> Healths:
     """A Cluster has no heartbeat, but its status has the pod IP at which the operator last reached each instance.
 
     A recreated pod has another one (updateClusterStatusThatRequiresInstancesState in cluster_status.go). Older
     operators report none, but the Ready condition follows the phase (SetClusterReadyCondition in transactions.go).
+    The first instance sets currentPrimary once it runs, and nothing clears that field.
     """
-    pods = await _ready_pods(client, {"cnpg.io/podRole": "instance"})
-    return {reference(cluster): _postgres_problem(cluster, pods) for cluster in clusters}
+    instances = defaultdict(list)
+    for pod in await _pods(client, {"cnpg.io/podRole": "instance"}):
+        metadata = pod["metadata"]
+        instances[metadata["namespace"], (metadata.get("labels") or {}).get("cnpg.io/cluster")].append(pod)
+    healths = {}
+    for cluster in clusters:
+        name = reference(cluster)
+        pods = instances[name.namespace, name.name]
+        if field_of(cluster, "status.currentPrimary") or any(map(is_ready, pods)):
+            healths[name] = _postgres_health(cluster, pods)
+    return healths
 
 
-def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -> str:
+def _postgres_health(cluster: Object, pods: Sequence[Object]) -> Health:
+    status = cluster.get("status") or {}
+    ready = {pod["metadata"]["name"]: pod for pod in pods if is_ready(pod)}
+    good = 0
+    for name, state in (status.get("instancesReportedState") or {}).items():
+        if name in ready and state.get("ip") in (None, "", field_of(ready[name], "status.podIP")):
+            good += 1
+    return Health(
+        problem=_postgres_problem(cluster, ready),
+        copies=[_copy_in(pod) for pod in pods],
+        good=good,
+        is_settled=status.get("phase") in _POSTGRES_SETTLED and not _is_primary_changing(status),
+        remedy=_POSTGRES_REMEDIES.get(status.get("phase", ""), ""),
+        application=reference(cluster).namespace,
+    )
+
+
+def _is_primary_changing(status: Object) -> bool:
+    return bool(status.get("currentPrimary") != status.get("targetPrimary"))
+
+
+def _postgres_problem(cluster: Object, ready: Mapping[str, Object]) -> str:
     status, wanted = cluster.get("status") or {}, Controller.of(cluster, "postgresql.cnpg.io").wanted
     if not wanted:
         return ""
     if status.get("readyInstances", 0) != wanted:
         return f"status.readyInstances is {status.get('readyInstances', 0)}, not {wanted}"
-    if status.get("phase") != "Cluster in healthy state":
-        return f'status.phase is "{status.get("phase", "")}", not "Cluster in healthy state"'
-    if status.get("currentPrimary") != status.get("targetPrimary"):
+    if status.get("phase") != _POSTGRES_HEALTHY:
+        return f'status.phase is "{status.get("phase", "")}", not "{_POSTGRES_HEALTHY}"'
+    if _is_primary_changing(status):
         return f"the primary is changing to {status.get('targetPrimary')}"
     reported = status.get("instancesReportedState") or {}
     if len(reported) < wanted:
         return f"status.instancesReportedState has {len(reported)} of {wanted} instances"
     is_proven = True
     for name, state in reported.items():
-        pod = pods.get((reference(cluster).namespace, name))
+        pod = ready.get(name)
         if pod is None:
             return f"its status is healthy, but pod {name} is not ready"
         if not state.get("ip"):
@@ -236,13 +317,16 @@ def _postgres_problem(cluster: Object, pods: Mapping[tuple[str, str], Object]) -
     return "" if is_proven else UNPROVEN  # an operator that was down with the pod has not seen it restart
 
 
-async def _ready_pods(client: Client, labels: Mapping[str, str]) -> dict[tuple[str, str], Object]:
-    listed = await client.get("/api/v1/pods", labelSelector=",".join(f"{key}={labels[key]}" for key in labels))
-    return {
-        (pod["metadata"]["namespace"], pod["metadata"]["name"]): pod
-        for pod in listed["items"]
-        if is_ready(pod) and not field_of(pod, "metadata.deletionTimestamp")
-    }
+async def _pods(client: Client, labels: Mapping[str, str], namespace: str = "") -> list[Object]:
+    path = f"/api/v1/namespaces/{namespace}/pods" if namespace else "/api/v1/pods"
+    listed = await client.get(path, labelSelector=_selector(Check(labels=labels)))
+    return list(filter(is_active, listed["items"]))
+
+
+def _copy_in(pod: Object) -> Copy:
+    """A pod that cannot be scheduled still belongs to the node to which it is pinned."""
+    pinned_to = (field_of(pod, "spec.nodeSelector") or {}).get("kubernetes.io/hostname", "")
+    return Copy(field_of(pod, "spec.nodeName") or pinned_to, is_ready(pod))
 
 
 def _started_at(pod: Object) -> str:
@@ -252,9 +336,11 @@ def _started_at(pod: Object) -> str:
 
 
 PRESETS: Mapping[str, Preset] = {
-    "rook-ceph": Preset("ceph.rook.io/v1", "CephCluster", _check_ceph, find_osds, heartbeat="status.ceph.lastChecked"),
-    "longhorn": Preset(LONGHORN, "Volume", _check_longhorn, find_replicas, installation_kind="Node"),
-    "cloudnative-pg": Preset("postgresql.cnpg.io/v1", "Cluster", _check_postgres, find_instances),
+    "rook-ceph": Preset(
+        "ceph.rook.io/v1", "CephCluster", _judge_ceph, heartbeat="status.ceph.lastChecked", counts_copies=False
+    ),
+    "longhorn": Preset(LONGHORN, "Volume", _judge_longhorn, installation_kind="Node"),
+    "cloudnative-pg": Preset("postgresql.cnpg.io/v1", "Cluster", _judge_postgres),
 }
 
 
@@ -267,6 +353,7 @@ async def find_checks(client: Client, settings: HealthChecks) -> tuple[Check, ..
         if name in covered or (preset.api_version.partition("/")[0], preset.kind) in covered:
             continue
         with contextlib.suppress(CheckError):  # The cluster does not have the kind.
-            if await select(client, Check(api_version=preset.api_version, kind=preset.kind)):
+            objects = await select(client, Check(api_version=preset.api_version, kind=preset.kind))
+            if not all(map(is_being_deleted, objects)):
                 checks.append(Check(name))
     return tuple(checks)

@@ -23,6 +23,7 @@ async def probe(hooks_without_engine, monkeypatch, tmp_path):
         monkeypatch.setattr(f"talos_stacks.components.rollout.{gate}", lambda *_: AsyncMock())
     preparation = "talos_stacks.components.rollout.preparation.Preparation"
     monkeypatch.setattr(f"{preparation}.interrupted", AsyncMock(return_value=[]))  # It reads the Nodes.
+    monkeypatch.setattr(f"{preparation}._check_drains", AsyncMock())
     return FakeProbe()
 
 

@@ -265,7 +265,7 @@ async def test_node_that_alone_degrades_the_storage_goes_down_and_is_awaited(mem
 @pytest.mark.parametrize("operation", ["config", "reboot", "power cut", "upgrade", "wipe", "removal"])
 async def test_pod_without_a_controller_stops_the_outage_before_the_cordon(memory, operation):
     memory.kubernetes.add_pod("debug", "w1", owner="")
-    assert "default/debug; delete them" in await refusal(memory, operation, "w1")
+    assert "default/debug; delete the pods" in await refusal(memory, operation, "w1")
     assert steps(memory) == []
 
 

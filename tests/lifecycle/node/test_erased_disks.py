@@ -13,6 +13,7 @@ from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import any_api
 from talos_stacks.lifecycle.node.losses import describe_erased_disks
 from talos_stacks.lifecycle.node.rejoin import rejoin
+from talos_stacks.lifecycle.workload.copy_record import CONFIG_MAP
 from talos_stacks.lifecycle.workload.longhorn import REPAIR_SECONDS, ErasedDiskWatch, LonghornDisks
 from talos_stacks.lifecycle.workload.spec import Check, HealthChecks
 from talos_stacks.simulator.machine.storage import StorageLayout
@@ -88,6 +89,8 @@ async def test_wait_for_a_degraded_volume_prints_the_commands(memory):
     memory.kubernetes.add("volumes.longhorn.io", volume)
     memory.kubernetes.add("nodes.longhorn.io", ERASED)
     memory.kubernetes.add("replicas.longhorn.io")
+    record = {"metadata": {"name": CONFIG_MAP, "namespace": "kube-system"}, "data": {"w1": '{"Volume pvc": 3}'}}
+    memory.kubernetes.add("configmaps", record)
     async with outage_of(memory, "w1", health_checks=HealthChecks((Check("longhorn"),), 1)) as outage:
         with pytest.raises(NotReady):
             await outage.node.wait_for_workload()

@@ -11,7 +11,7 @@ from talos_stacks.clients.kubernetes.volumes import volumes_to_detach
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.presets import PRESETS, find_checks
-from talos_stacks.lifecycle.workload.probe import NO_MATCH_SECONDS, UNPROVEN_SECONDS, WorkloadProbe
+from talos_stacks.lifecycle.workload.probe import NO_MATCH_SECONDS, UNPROVEN_SECONDS, Scope, WorkloadProbe
 from talos_stacks.lifecycle.workload.spec import PRESET_NAMES, Check, HealthChecks
 from talos_stacks.simulator.machine.mini_apiserver.objects import merge_patch
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
@@ -28,7 +28,7 @@ class Api:
     """Answers each GET from a mapping of paths."""
 
     def __init__(self) -> None:
-        self.paths: Json = {"/api/v1/pods": {"items": []}}
+        self.paths: Json = {"/api/v1/pods": {"items": []}, "/api/v1/namespaces/data/pods": {"items": []}}
         self.client = cast(Client, self)
 
     def put(self, root: str, kind: str, *items: Json) -> None:
@@ -55,7 +55,8 @@ def named(name: str, **content: Any) -> Json:
 def ready_pod(name: str) -> Json:
     containers = [{"state": {"running": {"startedAt": EARLIER}}}]
     conditions = [{"type": "Ready", "status": "True"}]
-    return named(name, status={"conditions": conditions, "containerStatuses": containers, "podIP": "10.244.0.1"})
+    pod = named(name, status={"conditions": conditions, "containerStatuses": containers, "podIP": "10.244.0.1"})
+    return dict(merge_patch(pod, {"metadata": {"labels": {"cnpg.io/cluster": "db"}}}))
 
 
 def test_stack_file_and_lab_have_every_preset() -> None:
@@ -212,36 +213,18 @@ async def test_each_system_with_objects_gets_its_preset_unless_a_check_selects_i
         assert await find_checks(api.client, HealthChecks((check,))) == (check,)
 
 
-def system_with_copies(preset: str, copies: Mapping[str, bool]) -> Api:
-    """Return an unhealthy system that wants three copies. ``copies`` says whether that of each node is healthy."""
-    api, pods, replicas = Api(), [], []
-    for node, is_healthy in copies.items():
-        pods.append((ready_pod(node) if is_healthy else named(node)) | {"spec": {"nodeName": node}})
-        spec = {"volumeName": "it", "nodeID": node, "healthyAt": EARLIER, "failedAt": "" if is_healthy else LATER}
-        replicas.append(named(node, spec=spec, status={"currentState": "running"}))
-    api.put("/api/v1", "Pod", *pods)
-    api.paths["/api/v1/namespaces/data/pods"] = {"items": pods}
-    api.put(LONGHORN, "Replica", *replicas)
-    kind = PRESETS[preset]
-    api.put(f"/apis/{kind.api_version}", kind.kind, named("it", spec={"instances": 3, "numberOfReplicas": 3}))
-    return api
-
-
-@pytest.mark.parametrize("preset", PRESETS)
 @pytest.mark.parametrize(
-    ("copies", "excused"),
+    ("osds", "excused"),
     [({"w1": False, "w2": True, "w3": True}, ["w1"]), ({"w1": False, "w2": False, "w3": True}, [])],
 )
-async def test_only_the_node_with_all_unhealthy_copies_may_go_down(preset, copies, excused) -> None:
-    api = system_with_copies(preset, copies)
-    probes = {node: WorkloadProbe([Check(preset)], needs_proof=False, going_down=node) for node in (*copies, "w4", "")}
-    assert [node for node, probe in probes.items() if not await api.waits_for(probe)] == excused
-
-
-@pytest.mark.parametrize("preset", ["longhorn", "cloudnative-pg"])
-async def test_missing_copy_is_not_the_fault_of_the_node_that_goes_down(preset) -> None:
-    api = system_with_copies(preset, {"w1": False, "w2": True})
-    assert await api.waits_for(WorkloadProbe([Check(preset)], going_down="w1"))
+async def test_only_the_node_with_all_unhealthy_osds_may_go_down(osds, excused) -> None:
+    api = Api()
+    pods = [(ready_pod(node) if osds[node] else named(node)) | {"spec": {"nodeName": node}} for node in osds]
+    api.paths["/api/v1/namespaces/data/pods"] = {"items": pods}
+    api.put(CEPH, "CephCluster", named("ceph", status={"ceph": {"health": "HEALTH_WARN"}}))
+    scopes = [Scope(node, is_going_down=True) for node in (*osds, "w4")] + [Scope("w1"), Scope()]
+    probes = {scope: WorkloadProbe([Check("rook-ceph")], scope, needs_proof=False) for scope in scopes}
+    assert [scope.node for scope, probe in probes.items() if not await api.waits_for(probe)] == excused
 
 
 async def test_volumes_of_remaining_pods_and_other_nodes_need_not_detach() -> None:

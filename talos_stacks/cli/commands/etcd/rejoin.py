@@ -49,7 +49,8 @@ def run(options: Options, node_name: str) -> int:
     plan = f"{label(node)} will rejoin etcd, which erases all of its /var, including local volumes"
     if kept := run_async(lambda: read_kept_mounts(node, context.credentials, context.wait_options)):
         plan += f"; the data in {join_names(kept)} is kept"
-    confirm(options, "\n".join([plan, *loss_lines(context, [node.name], [node.name], kept=kept)]), node.name)
+    losses = loss_lines(context, [node.name], [node.name], kept=kept, is_repair=True)
+    confirm(options, "\n".join([plan, *losses]), node.name)
     task = Outage(**outage_fields(context.topology, node, context.members))
     with lock.held():
         back_up_before(step, context)
