@@ -10,7 +10,7 @@ from talos_stacks.core.trees import walk
 from talos_stacks.engine.passphrase import empty_passphrase
 from talos_stacks.findings import Finding
 from talos_stacks.machineconfig.checks.waivers import is_waived
-from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.migration.exposed_secrets import KeysInGit, plaintext_secrets
 from talos_stacks.migration.restricted_secrets import program_credentials
 from talos_stacks.state import Resource
 from talos_stacks.state.known_findings import KnownFindings
@@ -34,9 +34,8 @@ def check_cluster_secrets(plan: RenderedStack, known: KnownFindings, resources: 
         lookups = {}
     is_deployed = bool(known.state.nodes) or is_rebuilding(plan.config)
     found = _find_in_stack_file(plan.config, lookups, is_deployed=is_deployed)
-    source = plan.secrets_source
-    imported = str(source.path) if source and source.path.is_absolute() else None  # Outputs are in no folder.
-    found += ((finding, is_deployed) for finding in keys_in_git(project_folder(), imported))
+    keys = KeysInGit(project_folder())
+    found += ((finding, is_deployed and keys.is_committed(finding, "HEAD")) for finding in keys.findings)
     _report((finding, is_known) for finding, is_known in found if not is_waived(topology, finding))
 
 

@@ -3,12 +3,17 @@
 import errno
 import os
 import re
+import stat
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 _HEADING = b"# Credentials that talos-stacks wrote"
+_LARGEST_SEARCHED_FILE = 16 << 20
 
 
 def keep_out_of_git(path: Path, *, always: bool = False) -> None:
@@ -40,29 +45,70 @@ def tracks_any(folder: Path, pattern: str) -> bool:
     return _succeeds(folder, "ls-files", "--error-unmatch", "--", pattern)
 
 
-def files_git_would_commit(project: Path, source: Path | None) -> Iterator[tuple[str, bool]]:
-    """Yield the files in a project's top two levels, and all files of ``source``, each with whether it is tracked.
+@dataclass(frozen=True)
+class FileToCommit:
+    """A file as ``git commit`` would store it, with or without ``git add``."""
+
+    name: str
+    """The path from the project."""
+    content: bytes = field(repr=False)
+    is_tracked: bool
+
+
+def files_git_would_commit(project: Path, markers: Sequence[str]) -> Iterator[FileToCommit]:
+    """Yield the files of the project's whole repository that contain a marker, which has no special character.
 
     A file that is ignored, or that a filter such as git-crypt encrypts, is left out. A project with a ``.gitignore``
-    is judged as if ``git init`` had run.
+    is judged as if ``git init`` had run. A file whose staged content differs may come twice.
     """
     with TemporaryDirectory() as scratch:
         git: tuple[str, ...] = ()
-        if not _succeeds(project, "rev-parse", "--show-toplevel"):
+        top = _repository_of(project)
+        if top is None:
             if not ((project / ".gitignore").is_file() and _succeeds(project, "init", "--bare", scratch)):
                 return
-            git = (f"--git-dir={scratch}", "--work-tree=.")
+            top, git = project.resolve(), (f"--git-dir={scratch}", "--work-tree=.")
 
         def listed(*arguments: str) -> list[str]:
-            output = _output(project, *git, "ls-files", "-z", "--exclude-standard", *arguments) or b""
+            output = _output(top, *git, *arguments, "--", ":(attr:!filter)") or b""
             return [os.fsdecode(name) for name in output.split(b"\0") if name]
 
-        paths = [":(glob,attr:!filter)*", ":(glob,attr:!filter)*/*"]
-        top = _output(project, *git, "rev-parse", "--show-toplevel") or b""
-        if source and source.resolve().is_relative_to(os.fsdecode(top.strip())):  # Git rejects any other path.
-            paths.append(f":(literal,attr:!filter){os.path.relpath(source, project)}")
-        yield from ((name, False) for name in listed("--others", "--", *paths))
-        yield from ((name, True) for name in listed("--cached", "--", *paths))
+        # Git searches the tracked files much faster than Python. It would read an untracked disk image whole, though.
+        pattern = "|".join(markers)
+        tracked = listed("grep", "-zlIE", "--no-color", "--no-recurse-submodules", "-e", pattern)
+        staged = listed("diff", "--cached", "-z", "--name-only", "--no-renames", "--no-textconv", f"-G{pattern}")
+        untracked = listed("ls-files", "-z", "--others", "--exclude-standard")
+        contents = chain(
+            ((name, _read_small_file(top / name), True) for name in tracked),
+            ((name, _output(top, "cat-file", "blob", f":0:{name}") or b"", True) for name in staged),
+            ((name, _read_small_file(top / name), False) for name in untracked),
+        )
+        for name, content, is_in_index in contents:
+            if any(marker.encode() in content for marker in markers):
+                yield FileToCommit(os.path.relpath(top / name, project.resolve()), content, is_in_index)
+
+
+def is_in_repository(project: Path) -> bool:
+    return _repository_of(project) is not None
+
+
+def committed_content(project: Path, name: str, revision: str) -> bytes:
+    """Return what a revision has at a path from the project, or nothing."""
+    return _output(project, "cat-file", "blob", "--end-of-options", f"{revision}:./{name}") or b""
+
+
+def _repository_of(project: Path) -> Path | None:
+    top = _output(project, "rev-parse", "--show-toplevel")
+    return Path(os.fsdecode(top.removesuffix(b"\n"))) if top else None
+
+
+def _read_small_file(path: Path) -> bytes:
+    """Git commits only the target's name of a link."""
+    with suppress(OSError):
+        status = path.lstat()
+        if stat.S_ISREG(status.st_mode) and status.st_size <= _LARGEST_SEARCHED_FILE:
+            return path.read_bytes()
+    return b""
 
 
 def _append_rule(file: Path, name: str) -> None:

@@ -34,3 +34,8 @@ def test_exposed_secrets_are_errors_unless_the_deployed_revision_has_them(checko
     assert "corp.key: has a private key" in out
     assert "canary" not in out + err
     assert run("check", "--stack", "lab", "--from-rev", "HEAD")[0] == 2
+
+    git(checkout, "add", "-A")
+    git(checkout, "commit", "-m", "Add a key")
+    assert run("check", "--stack", "lab", "--from-rev", "HEAD")[0] == 0
+    assert run("check", "--stack", "lab", "--from-rev", "HEAD~")[0] == 2

@@ -28,6 +28,8 @@ from talos_stacks.engine.workspace.checks import (
 from talos_stacks.engine.workspace.lasting_storage import check_lasting_storage
 from talos_stacks.findings import Finding, format_path, join_names, plural
 from talos_stacks.machineconfig.checks import CHECKS, finding_key
+from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
+from talos_stacks.migration.exposed_secrets import KeysInGit
 from talos_stacks.project import ignored_stack_files, revisions
 from talos_stacks.topology.stackfile import StackFileError
 
@@ -101,9 +103,10 @@ def run(options: CheckOptions) -> int:
         print_checks(CHECKS, options.output)
         return 0
     folder = resolve_project(options)
+    keys = KeysInGit(folder)
     with ExitStack() as cleanup:
         revision = cache(lambda: cleanup.enter_context(revisions.tree(folder, options.from_rev)))
-        results = [_read_and_check(name, folder, revision, options) for name in selected_stack_names(options)]
+        results = [_read_and_check(name, folder, revision, keys, options) for name in selected_stack_names(options)]
     project_findings, project_warnings = ((), ()) if options.stack else _check_project(results, folder / "patches")
     results = [
         replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))
@@ -131,13 +134,19 @@ def _with_stack_in_hints(result: StackResult) -> StackResult:
     return replace(result, findings=tuple(map(address, result.findings)), warnings=tuple(map(address, result.warnings)))
 
 
-def _read_and_check(name: str, folder: Path, revision: Callable[[], Path], options: CheckOptions) -> StackResult:
+def _read_and_check(
+    name: str, folder: Path, revision: Callable[[], Path], keys: KeysInGit, options: CheckOptions
+) -> StackResult:
     known = cache(lambda: findings_in_revision(name, revision()) if options.from_rev else set())
+
+    def is_known(finding: Finding) -> bool:
+        if options.from_rev and finding.check == KEY_IN_GIT:
+            return keys.is_committed(finding, options.from_rev)
+        return finding_key(finding) in known()
+
     try:
         file = read(name, folder)
-        result = check_stack(
-            file, without_secrets=options.without_secrets, is_known=lambda finding: finding_key(finding) in known()
-        )
+        result = check_stack(file, without_secrets=options.without_secrets, is_known=is_known, keys=keys)
     except StackFileError as error:
         return StackResult(name, error.findings)
     if result.plan and job_variable():

@@ -28,7 +28,8 @@ _AGE_IDENTITY = "AGE-SECRET-KEY-"
 AGE_IDENTITY = re.compile(rf"{_AGE_IDENTITY}1[0-9A-Z]{{58}}")
 _DIGEST = re.compile(r"\b[0-9a-f]{32,}\b")
 _ENCODED = re.compile(r"[A-Za-z0-9+/_-]{32,}={0,2}")
-_PEM_IN_BASE64 = re.compile(r"LS0tLS1CRUdJTi[A-Za-z0-9+/=]*")
+_BEGIN_IN_BASE64 = "LS0tLS1CRUdJTi"
+_PEM_IN_BASE64 = re.compile(rf"{_BEGIN_IN_BASE64}[A-Za-z0-9+/=]*")
 _KEY_BODY = re.compile(r"[A-Za-z0-9+/]{64}")
 _KEY_LINE = re.compile(r"^(\s*)(?:[A-Za-z0-9+/]{64}|[A-Za-z0-9+/]{2,63}={1,2})$")  # a line of a PEM body
 
@@ -280,10 +281,14 @@ def redact_private_keys(text: str) -> str:
     )
 
 
-def has_private_key(text: str) -> bool:
-    """Return whether a text has a whole private key or an age identity. A header alone, as in a manual, is none."""
-    has_pem = any(_KEY_BODY.search(block) for block in PRIVATE_KEY.findall(text))
-    return has_pem or bool(AGE_IDENTITY.search(text)) or any(map(_is_private, _PEM_IN_BASE64.findall(text)))
+PRIVATE_KEY_MARKERS = ("PRIVATE KEY-----", _AGE_IDENTITY, _BEGIN_IN_BASE64)
+"""A text without any of these has no private key. Searching for them is fast."""
+
+
+def private_keys(text: str) -> set[str]:
+    """Return the private keys and age identities in a text, a PEM block as its lines. A header alone is no key."""
+    in_pem = (body for block in PRIVATE_KEY.findall(text) for body in _KEY_BODY.findall(block))
+    return {*in_pem, *AGE_IDENTITY.findall(text), *filter(_is_private, _PEM_IN_BASE64.findall(text))}
 
 
 def _is_private(value: str) -> bool:

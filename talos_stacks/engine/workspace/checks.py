@@ -28,7 +28,7 @@ from talos_stacks.machineconfig.layers import (
     patch_files_in,
 )
 from talos_stacks.machineconfig.model import project_path
-from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.migration.exposed_secrets import KeysInGit, plaintext_secrets
 from talos_stacks.migration.restricted_secrets import program_credentials
 from talos_stacks.migration.validation import find_conflicts, validate_stack
 from talos_stacks.project import PROJECT, stack_names
@@ -73,17 +73,23 @@ def findings_in_revision(name: str, folder: Path) -> set[str]:
 
 
 def check_stack(
-    file: StackFile, *, without_secrets: bool = False, is_known: Callable[[Finding], bool] = lambda _: False
+    file: StackFile,
+    *,
+    without_secrets: bool = False,
+    is_known: Callable[[Finding], bool] = lambda _: False,
+    keys: KeysInGit | None = None,
 ) -> StackResult:
     """Run all checks of one stack, and print nothing. Raises StackFileError.
 
-    ``is_known`` says whether the deployed cluster has a finding that blocks only if it is new.
+    ``is_known`` says whether the deployed cluster has a finding that blocks only if it is new. With ``keys``,
+    several stacks share one search of the repository.
     """
+    keys = keys or KeysInGit(file.folder)
     findings, foundation_warnings = foundation_findings(file)
     if not file.has_cluster and "foundation" not in file.config:
         raise StackFileError(file.path.name, None, f"has no key {stackfile.CLUSTER} to check", IN_PROGRAM)
     if not file.has_cluster:
-        new, remaining = split_findings(exposed_secrets(file, None), is_known)
+        new, remaining = split_findings(exposed_secrets(file, None, keys), is_known)
         remaining += (*key_warnings(file, None), *foundation_warnings)
         return _finish_result(file, None, remaining, (*key_errors(file, None), *findings, *new))
     secrets = dict.fromkeys((*file.config, *file.lab_keys))
@@ -93,7 +99,7 @@ def check_stack(
         hints = [Finding(Location(), "only the stack file was checked", IN_PROGRAM)] if file.has_own_program else []
         return _finish_result(file, None, hints, findings)
     missing = tuple(missing_secrets(file, plan))
-    new, remaining = split_findings((*validation.warnings, *exposed_secrets(file, plan)), is_known)
+    new, remaining = split_findings((*validation.warnings, *exposed_secrets(file, plan, keys)), is_known)
     warnings = (
         *file.emptied,
         *remaining,
@@ -251,7 +257,7 @@ def missing_secrets(file: StackFile, plan: Plan) -> Iterator[Finding]:
             yield Finding.at((f"{PROJECT}:{name}",), NOTHING, f"is missing, but {source} uses it", hint)
 
 
-def exposed_secrets(file: StackFile, plan: Plan | None) -> list[Finding]:
+def exposed_secrets(file: StackFile, plan: Plan | None, keys: KeysInGit) -> list[Finding]:
     """Report what gives a secret to the readers of the repository. Such a finding blocks only if it is new.
 
     Trying a passphrase takes half a second, so one that is not in the environment is left to the preview.
@@ -260,7 +266,7 @@ def exposed_secrets(file: StackFile, plan: Plan | None) -> list[Finding]:
     names = {*plan.secrets, *program_credentials(plan.topology)} if plan else SECRETS
     found = list(plaintext_secrets(file.name, readable, names).values())
     found += empty_passphrase(file.name, file.folder) if given_passphrase() == "" else ()
-    found += keys_in_git(file.folder, plan.topology.secrets.import_from) if plan else ()
+    found += keys.findings if plan else ()
     return [replace(item, blocks_if_new=True) for item in found if not (plan and is_waived(plan.topology, item))]
 
 

@@ -42,7 +42,7 @@ NODE_FAULT = "node-fault"
 PLAINTEXT_SECRET, KEY_IN_GIT = "plaintext-secret", "key-in-git"
 PROJECT_CHECKS = {
     PLAINTEXT_SECRET: "Reject a secret that the stack file holds unencrypted.",
-    KEY_IN_GIT: "Reject a private key that Git would commit: in `secrets.importFrom`, or near the top of the project.",
+    KEY_IN_GIT: "Reject a private key that Git would commit, anywhere in the repository.",
     SHARED_WITH_STACK: "Reject a new cluster that uses the GitOps directory, backups or machines of another stack.",
 }
 """The summaries of the checks that read more of the project than one topology and its patches."""

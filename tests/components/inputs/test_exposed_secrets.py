@@ -15,10 +15,11 @@ from talos_stacks.engine.passphrase import PASSPHRASE
 from talos_stacks.lifecycle.snapshots.settings import new_identity
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.migration.exposed_secrets import keys_in_git, plaintext_secrets
+from talos_stacks.migration.exposed_secrets import KeysInGit, plaintext_secrets
 from talos_stacks.simulator.lab.overrides import Passphrase
 from talos_stacks.state import StateIndex
 from talos_stacks.state.known_findings import KnownFindings
+from tests.checkout import ROOT
 from tests.components.mocked import run_program
 from tests.versions import DEFAULT
 
@@ -50,7 +51,12 @@ def secrets_yaml():
 
 
 def git(folder, *arguments):
-    subprocess.run(["git", *arguments], cwd=folder, check=True, capture_output=True)
+    author = ("-c", "user.name=Test", "-c", "user.email=test@example.net")
+    subprocess.run(["git", *author, *arguments], cwd=folder, check=True, capture_output=True)
+
+
+def keys_in_git(project):
+    return KeysInGit(project).findings
 
 
 @pytest.fixture
@@ -136,8 +142,43 @@ def test_imported_secrets_that_git_would_commit_stop_the_first_update(project):
     git(project, "init")
     with pytest.raises(pulumi.RunError, match=r"a/b/corp.yaml: has a private key.*\.gitignore"):
         preview(project, cluster=cluster)
-    preview(project, cluster=cluster, state="")
     preview(project, cluster=cluster | {"waivers": [{"check": "key-in-git", "reason": "a test"}]}, state="")
+
+
+@pytest.mark.parametrize("name", ["infra/secrets/prod/ca.key", "clusters/prod/ca.key"])
+def test_key_anywhere_in_the_repository_stops_an_update_unless_head_has_it(tmp_path, warnings, name):
+    project, file, key = tmp_path / "infra", tmp_path / name, generate_secrets().k8s.key
+    (project / "patches").mkdir(parents=True)
+    file.parent.mkdir(parents=True)
+    file.write_text(key)
+    git(tmp_path, "init")
+
+    def assert_stops():
+        with pytest.raises(pulumi.RunError, match=f"{file.name}: has a private key"):
+            preview(project, state="")
+
+    assert_stops()
+    git(tmp_path, "add", name)
+    assert_stops()
+    file.unlink()
+    assert_stops()  # The index still has it.
+    git(tmp_path, "commit", "--message", "Add a key")
+    file.write_text(f"A comment\n{key}")
+    preview(project, state="")
+    assert "has a private key" in warnings[-1]
+    file.write_text(generate_secrets().k8s.key)
+    assert_stops()
+
+
+def test_copy_without_its_repository_can_still_repair_a_cluster(project, warnings):
+    (project / ".gitignore").touch()
+    (project / "ca.key").write_text(generate_secrets().k8s.key)
+    preview(project, state="")
+    assert "has a private key" in warnings[-1]
+
+
+def test_this_repository_has_no_private_key():
+    assert keys_in_git(ROOT) == []
 
 
 @pytest.mark.parametrize("is_repository", [True, False])
@@ -149,13 +190,13 @@ def test_keys_are_found_under_any_name_until_git_ignores_them(tmp_path, is_repos
         (tmp_path / name).write_text(text)
     if is_repository:
         git(tmp_path, "init")
-    assert {key.value for key in keys_in_git(tmp_path, "corp")} == {"corp/ca.key", "corp/etcd/ca.key", "old secrets"}
+    assert {key.value for key in keys_in_git(tmp_path)} == {"corp/ca.key", "corp/etcd/ca.key", "old secrets"}
     if is_repository:
         git(tmp_path, "add", "old secrets")
-        assert "old secrets" in {key.value for key in keys_in_git(tmp_path, None)}
+        assert "old secrets" in {key.value for key in keys_in_git(tmp_path)}
         git(tmp_path, "rm", "--cached", "old secrets")
     (tmp_path / ".gitignore").write_text("/corp/\nold*\n")
-    assert list(keys_in_git(tmp_path, "corp")) == []
+    assert keys_in_git(tmp_path) == []
     assert (tmp_path / ".git").exists() == is_repository
 
 
@@ -163,7 +204,7 @@ def test_age_identity_is_a_key_but_a_header_in_a_manual_is_none(tmp_path):
     git(tmp_path, "init")
     (tmp_path / "key.txt").write_text(new_identity())
     (tmp_path / "README.md").write_text("It starts with -----BEGIN RSA PRIVATE KEY----- or AGE-SECRET-KEY-1.")
-    assert [key.value for key in keys_in_git(tmp_path, "../outside")] == ["key.txt"]
+    assert [key.value for key in keys_in_git(tmp_path)] == ["key.txt"]
 
 
 def test_any_text_that_is_named_like_a_secret_counts():
@@ -176,10 +217,10 @@ def test_tracked_key_is_found_although_it_is_ignored_unless_a_filter_encrypts_it
     git(tmp_path, "init")
     git(tmp_path, "add", "secrets.yaml")
     (tmp_path / ".gitignore").write_text("secrets.yaml\n")
-    (finding,) = keys_in_git(tmp_path, "secrets.yaml")
+    (finding,) = keys_in_git(tmp_path)
     assert "git rm --cached" in finding.hint
     (tmp_path / ".gitattributes").write_text("secrets.yaml filter=git-crypt\n")
-    assert list(keys_in_git(tmp_path, "secrets.yaml")) == []
+    assert keys_in_git(tmp_path) == []
 
 
 FOUNDATION = {"name": "two", "project": "2b6f0c1e-94d7-4f0a-8a35-5c1d7e9b2f40", "zone": "fr-par-1"}

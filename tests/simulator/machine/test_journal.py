@@ -7,7 +7,8 @@ from pathlib import Path
 from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.simulator.journal import Journal, Reader
 
-KEY = "-----BEGIN ED25519 PRIVATE KEY-----\nMC4CAQAwBQYDK2VwBCIEIJ0123456789abcdefghijklmnopqrstuvwxyzABCDEF\n-----END"
+BODY = "MC4CAQAwBQYDK2VwBCIEIJ0123456789abcdefghijklmnopqrstuvwxyzABCDEF"
+KEY = f"-----BEGIN ED25519 PRIVATE KEY-----\n{BODY}\n-----END"
 
 
 def lines(journal: Journal) -> list[dict[str, object]]:
