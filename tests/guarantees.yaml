@@ -417,9 +417,28 @@ Data:
   - text: A drain deletes no pod without a controller.
     every_run:
       - lifecycle/node/test_draining.py::test_pod_without_a_controller_stops_the_outage_before_the_cordon
+  - text: A drain turns off no KubeVirt VM that would stay off.
+    every_run:
+      - lifecycle/workload/test_casualties.py::test_vm_that_would_stay_off_stops_the_outage_before_the_cordon
+  - text: A pod or a VM that would stop a drain stops an update or a reboot before its first node.
+    every_run:
+      - components/rollout/test_drain_preflight.py::test_update_and_its_repetition_change_no_node_until_the_pod_is_gone
+      - components/rollout/test_drain_preflight.py::test_reboot_of_several_nodes_does_not_begin
+  - text: The default installations of Rook and Longhorn, and earlier damage on other nodes, hold up no node.
+    every_run:
+      - lifecycle/workload/test_default_installations.py::test_default_rook_and_other_warnings_that_no_reboot_changes_pass
+      - lifecycle/workload/test_default_installations.py::test_three_longhorn_replicas_on_two_workers_pass_and_each_rebuild_is_awaited
+      - lifecycle/workload/test_default_installations.py::test_old_damage_does_not_hold_up_a_node_without_a_good_copy
+  - text: A copy that is lost in a drain holds up every other node, even in a later update.
+    every_run:
+      - lifecycle/workload/test_default_installations.py::test_damage_of_an_earlier_run_holds_up_every_node_but_the_one_to_repair
+  - text: Storage in a state that needs a person fails at once, with its remedy.
+    every_run:
+      - lifecycle/workload/test_default_installations.py::test_state_that_needs_a_person_fails_at_once_with_its_remedy
   - text: Health checks keep a replica available.
     every_run:
       - lifecycle/node/test_draining.py::test_system_that_the_stack_file_does_not_list_stops_the_drain
+      - lifecycle/workload/test_default_installations.py::test_single_good_copy_stops_the_drain_of_its_node
       - lifecycle/node/test_outage.py::test_failing_health_check_stops_it_unless_skipped_with_a_warning
     later:
       - e2e/test_health_checks.py::test_reboots_lose_the_last_replica_only_without_the_check
