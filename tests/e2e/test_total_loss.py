@@ -55,4 +55,7 @@ def test_deleted_vm_of_the_only_control_plane_is_not_recreated_and_the_stack_can
             assert "there is no snapshot in" in message and "etcd restore SNAPSHOT" in message
         with store.transaction() as proxmox:
             assert not proxmox["vms"]
+        assert "`backup: false`" in rehearsal.cli("destroy", "--yes", fails=True)
+        rehearsal.topology["backup"] = False
+        rehearsal.save()
         rehearsal.cli("destroy", "--yes")
