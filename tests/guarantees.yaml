@@ -777,8 +777,20 @@ Data:
   - text: A destroyed cluster leaves a snapshot that the stack can decrypt.
     every_run:
       - cli/destroy/test_snapshot.py::test_snapshot_precedes_the_first_reset_and_opens_without_the_state
+  - text: "A destroy stops without its snapshot, unless the stack file has `backup: false`. A resumed one finishes."
+    every_run:
+      - cli/destroy/test_snapshot.py::test_control_planes_that_cannot_be_reached_stop_the_destroy_of_vms
+      - cli/destroy/test_snapshot.py::test_dead_etcd_stops_the_destroy_until_the_stack_opts_out
+      - cli/destroy/test_snapshot.py::test_stack_file_opts_out_for_a_program_that_holds_the_topology
+      - cli/destroy/test_snapshot.py::test_destroy_that_has_erased_the_quorum_is_resumed_with_its_snapshot
+  - text: A snapshot job that stores nothing fails.
+    every_run:
+      - cli/test_lasting_storage.py::test_snapshot_job_skips_only_what_opts_out
+      - cli/test_etcd.py::test_snapshot_in_a_pod_needs_a_location_that_lasts
+      - cli/test_pipeline_script.py::test_snapshot_job_without_any_stack_fails
   - text: A pipeline asks for a bucket before a step that needs a snapshot.
     every_run:
+      - cli/test_lasting_storage.py::test_adding_pipelines_asks_for_the_bucket
       - components/rollout/test_etcd_backup.py::test_pipeline_asks_for_a_bucket_before_any_change
   - text: A snapshot that cannot be stored stops the step.
     every_run:
@@ -952,6 +964,9 @@ Security:
       - components/inputs/test_exposed_secrets.py::test_empty_passphrase_stops_only_a_new_cluster
       - components/inputs/test_exposed_secrets.py::test_deployed_plaintext_value_passes_but_a_new_one_does_not
       - components/inputs/test_exposed_secrets.py::test_imported_secrets_that_git_would_commit_stop_the_first_update
+  - text: A private key that Git would commit stops every update, unless the cluster is deployed and HEAD has the key.
+    every_run:
+      - components/inputs/test_exposed_secrets.py::test_key_anywhere_in_the_repository_stops_an_update_unless_head_has_it
   - text: A copied stack does not use what belongs to the original.
     every_run:
       - components/update/test_new_cluster.py::test_copy_with_the_backup_location_of_the_original_is_rejected
@@ -1136,6 +1151,9 @@ Security:
       - cli/test_new.py::test_every_variant_has_no_warning_and_says_where_pods_run
     later:
       - e2e/test_new_stacks.py::test_rehearsal_has_no_warning
+  - text: The first public address or port forward of a stack needs a `firewall`.
+    every_run:
+      - components/platforms/test_first_exposure.py::test_first_exposure_is_an_error_until_it_is_deployed
   - text: A new Scaleway stack with port forwards needs a `firewall`, and an existing one gets a warning.
     every_run:
       - components/platforms/test_scaleway_user_data.py::test_forwards_without_a_firewall_stop_a_new_stack_and_warn_in_an_existing_one
