@@ -387,7 +387,21 @@ Data:
   - text: A drain stops if that replacement fails on a node that the rollout has changed.
     every_run:
       - components/rollout/test_workload_promises.py::test_drain_keeps_the_last_pod_if_its_replacement_fails_on_a_changed_node
-  - text: Scaling does not end the check of a workload, or lower what it needs later.
+  - text: A drain keeps a workload's last ready pod if its replacement cannot be scheduled, unless only this node suits the pod.
+    every_run:
+      - components/rollout/test_workload_promises.py::test_last_drain_keeps_the_application_if_the_change_has_made_the_other_nodes_unfit
+      - components/rollout/test_workload_promises.py::test_only_worker_changes_although_its_pods_have_nowhere_to_go
+      - clients/kubernetes/test_last_pods.py::test_pod_that_is_bound_to_the_node_is_evicted
+      - lifecycle/workload/test_erased_workloads.py::test_retirement_stops_before_the_last_pod_until_another_node_takes_it
+      - lifecycle/workload/test_erased_workloads.py::test_repair_of_a_failed_workload_does_not_wait_for_room_for_another
+  - text: A workload that is deleted or scaled to zero has no entry.
+    every_run:
+      - lifecycle/workload/test_workload_list.py::test_failed_workload_that_is_scaled_to_zero_has_no_entry
+      - lifecycle/node/test_open_records.py::test_workload_is_reported_only_while_it_lacks_pods
+  - text: Deleting a Node does not delete the entry of its workloads.
+    every_run:
+      - lifecycle/workload/test_store.py::test_deleting_the_damaged_node_does_not_let_the_next_one_go
+  - text: Scaling a workload down does not lower what it needs once it is scaled up again.
     every_run:
       - lifecycle/workload/test_workload_edits.py::test_scaled_workload_needs_its_earlier_pods_or_as_many_as_it_wants
   - text: A rolling update that makes progress is healthy, and a restart hides no crash.
@@ -398,12 +412,12 @@ Data:
     every_run:
       - components/rollout/test_workload_promises.py::test_crash_after_the_last_node_fails_the_update_and_its_repetition
       - promises/test_promises.py::test_no_example_breaks_a_promise
-  - text: While a workload is missing pods, a node goes down only if that may be the repair.
+  - text: While a workload lacks pods that it had before, a node goes down only if that may be the repair.
     every_run:
       - decision/test_states.py::test_no_state_breaks_a_promise
       - components/rollout/test_workload_promises.py::test_late_crash_stops_the_rollout_and_its_repetition
       - promises/test_promises.py::test_no_example_breaks_a_promise
-  - text: A revert has a next step, and starts with the nodes on which pods are stuck.
+  - text: After a workload has failed, a revert has a next step, and starts with the nodes on which pods are stuck.
     every_run:
       - decision/test_states.py::test_no_state_breaks_a_promise
       - promises/test_promises.py::test_known_scenario_keeps_the_promises

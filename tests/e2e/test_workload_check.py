@@ -51,7 +51,7 @@ def test_rollout_stops_until_the_application_is_repaired(tmp_path: Path, monkeyp
         assert lab.call(count_ready_pods, kubeconfig) == {"agent": 2, "queue": 2, "shop": 2}
         assert not any(lab.call(node_leftovers, kubeconfig).values())
 
-        # The provider checks a retirement, and keeps its record on the control plane's Node.
+        # The provider checks a retirement, and its record outlasts the Node.
         lab.topology["rollout"]["workloadCheck"] = {"timeout": 20}
         lab.node("lab-worker-02")["retire"] = True
         lab.save()

@@ -10,6 +10,7 @@ These readers of old data are elsewhere, because they register resources or need
 - ``components/changes/kubernetes_version.py``: the images that an early import pinned in a patch
 - ``talos_stacks/state/leftovers.py``: the entries that an old replacement left in the state
 - ``talos_stacks/lifecycle/node_removal/run.py``: a Membership without the identity of its machine
+- ``talos_stacks/lifecycle/workload/store.py``: moves the records of workloads from Node annotations into a ConfigMap
 - ``talos_stacks/machineconfig/templates/deprecated.py``: old template variables
 - ``talos_stacks/machineconfig/disk_settings.py``: volumes that were selected by their serial number
 - ``talos_stacks/engine/project_update/plan.py`` and ``talos_stacks/project/file_history.json``: projects with copies of

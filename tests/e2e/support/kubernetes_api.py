@@ -12,6 +12,7 @@ from typing import Any
 from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes, ownership
 from talos_stacks.clients.talos.kubernetes import Identity
 from talos_stacks.core.ports import TALOS_API_PORT
+from talos_stacks.lifecycle.workload import store
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
@@ -54,8 +55,12 @@ def leftovers_on(node: nodes.Node) -> list[str]:
 
 
 async def node_leftovers(kubeconfig: str) -> dict[str, list[str]]:
-    """Return the name of every Node, with its ``leftovers_on``."""
-    return {node.name: leftovers_on(node) for node in await _all_nodes(kubeconfig)}
+    """Return the name of every Node, with its ``leftovers_on``. A record of a node's workloads is a leftover too."""
+    leftovers = {node.name: leftovers_on(node) for node in await _all_nodes(kubeconfig)}
+    async with connect(kubeconfig) as client:
+        for name in await store.read(client):
+            leftovers.setdefault(name, []).append("workloads")
+    return leftovers
 
 
 async def node_addresses(kubeconfig: str) -> dict[str, list[str]]:
