@@ -6,6 +6,7 @@ import sys
 from dataclasses import replace
 from unittest.mock import patch
 
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
@@ -125,13 +126,14 @@ def restore(world, has_new_machine):
 
 
 def destroy(world):
-    """Pulumi deletes the Membership of the only node, and then the secrets."""
+    """Pulumi deletes the config and the Membership of the only node, and then the secrets."""
     memory = world.memory.populate(1, 0)
     pulumi = memory_pulumi(world.folder, world.monkeypatch)
     write_project(memory, pulumi, world.folder, world.monkeypatch)
     delete = delete_membership(world, "cp1")
 
     def run_pulumi(launch):
+        pulumi.resources = [item for item in pulumi.resources if item["type"] != tokens.CONFIGURATION_APPLY]
         with patch.dict(os.environ, launch.environment):
             outcome = delete()
         sys.stdout.write(outcome.result)
