@@ -1,6 +1,7 @@
 """What a command's preview learns about the VMs that change, and how the plan words it."""
 
 import pytest
+from talos_stacks.components.update import machines as machines_module
 
 from talos_stacks.state.machine_changes import describe_change, describe_deleted_disks
 from tests.components.platforms import proxmox as support
@@ -92,3 +93,20 @@ def test_deletion_lists_tagged_and_unused_disks_but_no_csi_volume(stack, preview
 def test_new_vm_is_shown_with_its_values(tmp_path, preview):
     lines = describe_change(preview(Deployment(Site("proxmox", tmp_path)), cluster())[WORKER])
     assert lines[:2] == ["VM 121 on pve: 2 cores, 4096 MiB of memory", "system disk at scsi0: new, 32 GiB on local-lvm"]
+
+
+@pytest.mark.parametrize(
+    ("settings", "resized"),
+    [({}, []), ({"diskSize": 640}, []), ({"memory": 8192}, [WORKER]), ({"cpu": "x86-64-v3"}, [WORKER])],
+)
+def test_update_knows_the_resized_vms_before_their_hooks_run(stack, monkeypatch, settings, resized):
+    create_rollout, found = machines_module._create_rollout, []
+
+    async def create_and_ask(*arguments):
+        rollout = await create_rollout(*arguments)
+        found.append(await rollout._preparation._find_resized())
+        return rollout
+
+    monkeypatch.setattr(machines_module, "_create_rollout", create_and_ask)
+    stack.up(cluster(**settings))
+    assert found == [resized]

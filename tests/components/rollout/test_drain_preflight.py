@@ -6,9 +6,11 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from talos_stacks.components.rollout import time_limit
+from talos_stacks.components.rollout.address_moves import AddressMoves
 from talos_stacks.components.rollout.dependencies import NodeOrder
 
 from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.components.rollout.memory_updates import NODES, Commit, Stack
@@ -82,6 +84,18 @@ async def test_replacement_does_not_begin_before_the_check(stack):
     order = NodeOrder(SimpleNamespace(topology=stack.topology), stack.rollout, stack.state, replaced=["w1"])
     with pytest.raises(pulumi.RunError, match="w2: pods that no controller recreates"):
         await order.begin_replacement(stack.topology.node("w1"))
+
+
+async def test_no_node_moves_while_a_later_one_cannot_be_drained(stack):
+    memory = stack.deploy(workers=2)
+    memory.kubernetes.add_pod("debug", "w2", owner="")
+    stack.node_settings = {"w1": {"address": "192.0.2.51"}, "w2": {"address": "192.0.2.52"}}
+    stack.start_update()
+    configs = {name: machine.config for name, machine in memory.machines.items()}
+    moves = AddressMoves(stack.topology, stack.state, configs, memory.credentials)
+    with pytest.raises(OperationError, match="w2: pods that no controller recreates"):
+        await moves.run(pending_moves(stack.topology, stack.state))
+    assert memory.changes == []
 
 
 @pytest.mark.parametrize("reason", ["not drained", "excluded", "skipped", "partial"])
