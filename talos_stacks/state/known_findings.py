@@ -17,6 +17,7 @@ from talos_stacks.machineconfig.checks import (
     FINAL_CHECKS,
     SCOPES,
     STACK_CHECKS,
+    conflicts,
     finding_key,
     firewall,
     manifests,
@@ -36,6 +37,7 @@ from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.state import StateIndex, reveal
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.deployed_conflicts import deployed_conflicts
 from talos_stacks.state.exposure import with_deployed_exposure
 from talos_stacks.state.update_records import KNOWN_FINDINGS
 from talos_stacks.topology import Node, Topology
@@ -175,8 +177,15 @@ class KnownFindings:
         for check in FINAL_CHECKS:
             if check.scope:
                 findings += (finding for config in configs for finding in check.findings(config))
+        findings += deployed_conflicts(self.plan, self.state)
+        findings += filter(self._is_conflict_of_deployed_secret, self.plan.warned)
         recorded = self.resources.outputs(tokens.MACHINE_SECRETS).get(KNOWN_FINDINGS) or ()
         return frozenset((*recorded, *(finding_key(finding) for finding in findings if finding.blocks_if_new)))
+
+    def _is_conflict_of_deployed_secret(self, finding: Finding) -> bool:
+        """A Secret is in no machine config, and the state has only the definition that has won."""
+        is_secret = finding.check == conflicts.OBJECT_CONFLICT and finding.value.startswith("Secret ")
+        return is_secret and self.values.has_secrets_of(finding)
 
     def _is_taken_over(self, finding: Finding) -> bool:
         """An import and a recovery start from a cluster that has run, whose configs the state does not have yet."""

@@ -2375,3 +2375,34 @@
   files:
     worker/70-x.yaml: |
       machine: { network: { interfaces: [{ interface: eth0, addresses: [192.168.1.122/24] }] } }
+- rule: patch-conflict
+  warns: true
+  line: >-
+    patches/worker/70-x_BACKUP_1.yaml:3 (w1): KubeletConfig:config.maxPods has another value in
+    patches/worker/70-x.yaml, and no number orders the two files; remove it here or at patches/worker/70-x.yaml:3, or
+    start the names with different numbers [patch-conflict]
+  files:
+    worker/70-x.yaml: |
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {maxPods: 250}
+    worker/70-x_BACKUP_1.yaml: |
+      apiVersion: v1alpha1
+      kind: KubeletConfig
+      config: {maxPods: 50}
+- rule: object-conflict
+  warns: true
+  line: >-
+    patches/controlplane/71-x.yaml:4 (cp1): Namespace apps is defined twice, with different contents; only one of them
+    takes effect; merge it with the one in patches/controlplane/70-x.yaml [object-conflict]
+  files:
+    controlplane/70-x.yaml: |
+      apiVersion: v1alpha1
+      kind: KubeInlineManifestConfig
+      name: a
+      manifest: "{apiVersion: v1, kind: Namespace, metadata: {name: apps, labels: {a: b}}}"
+    controlplane/71-x.yaml: |
+      apiVersion: v1alpha1
+      kind: KubeInlineManifestConfig
+      name: b
+      manifest: "{apiVersion: v1, kind: Namespace, metadata: {name: apps}}"

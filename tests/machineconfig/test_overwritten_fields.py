@@ -27,6 +27,6 @@ def test_patch_that_agrees_with_the_stack_file_is_accepted(tmp_path, patch, chan
 
 
 def test_earlier_project_with_a_copy_of_the_built_in_patches_does_not_hide_the_warning(tmp_path):
-    node_patches._parts_of.cache_clear()
+    node_patches.parts_of.cache_clear()
     errors_and_warnings(tmp_path / "copy", {}, nodes=raw()["nodes"][:1], allowSchedulingOnControlPlanes=True)
     assert len(overwritten(tmp_path / "patches")) == 2

@@ -31,6 +31,7 @@ DIFFERENCES = {
 
 NOT_COMPARED = {
     "is about the text of a patch": "template-in-plain-file yaml mapping json-patch cannot-be-merged",
+    "is about two files": "patch-conflict object-conflict",
     "is about the stack file": "open-port-forwards open-security-groups",
     "is about documents": "kind-and-version unknown-kind document-twice document-rivals",
     "is about the choice of form": """

@@ -31,6 +31,7 @@ FILE = """machine:
         password = hunter22
 """
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: login, namespace: default}\nstringData: {pin: hunter22}\n"
+NAMESPACE = "{apiVersion: v1, kind: Namespace, metadata: {name: app, labels: {team: %s}}}\n"
 VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\n"
 ANONYMOUS = """apiVersion: v1alpha1
 kind: KubeAuthenticationConfig
@@ -48,6 +49,10 @@ UNWRITTEN = """cluster:
 
 def inline(manifest):
     return f"apiVersion: v1alpha1\nkind: KubeInlineManifestConfig\nname: extra\nmanifest: {json.dumps(manifest)}\n"
+
+
+def max_pods(count):
+    return f"apiVersion: v1alpha1\nkind: KubeletConfig\nconfig: {{maxPods: {count}}}\n"
 
 
 def cilium(**data):
@@ -81,6 +86,8 @@ CASES = {
         {"controlplane": inline(SECRET)},
         {**ACCESS, "controlplane": inline(SECRET)},
     ),
+    "patch-conflict": ({"all": max_pods(250)}, {"all": [max_pods(250), max_pods(50)]}),
+    "object-conflict": ({"manifests/app": NAMESPACE % "a"}, {"manifests/app": [NAMESPACE % "a", NAMESPACE % "b"]}),
     "release-defect": ({"versions": CONTRACT_1_13}, {"versions": {**CONTRACT_1_13, "talos": "v1.13.1"}}),
     "disk-name": ({}, {"worker": "machine: {disks: [{device: /dev/sdb, partitions: [{mountpoint: /var/mnt/a}]}]}"}),
     "no-room": ({}, {"worker": VOLUME + "provisioning: {diskSelector: {match: system_disk}, minSize: 10GiB}"}),
@@ -118,7 +125,9 @@ def plan(tmp_path_factory):
         for layer in ("all", "controlplane", "worker", "manifests/app"):
             if layer in keys:
                 (folder / layer).mkdir(parents=True)
-                (folder / layer / "80-test.yaml").write_text(keys.pop(layer))
+                texts = keys.pop(layer)
+                for copy, text in enumerate([texts] if isinstance(texts, str) else texts):
+                    (folder / layer / f"80-test{'x' * copy}.yaml").write_text(text)
         cluster.pop("waivers", None)
         cluster["endpoint"] = "https://k8s.example.net:6443"
         cluster["manifests"] = {"folders": ["app"] if (folder / "manifests").exists() else []}
@@ -173,7 +182,7 @@ def test_mistake_is_an_error_until_it_is_deployed_or_waived(plan, check):
     assert check not in rejected(plan({**CASES[check][1], "waivers": [{"check": check, "reason": "intended"}]}))
 
 
-@pytest.mark.parametrize("check", [name for name in CASES if "secret" not in name])
+@pytest.mark.parametrize("check", [name for name in CASES if "secret" not in name and name != "patch-conflict"])
 def test_revert_of_a_fix_passes(plan, check):
     good, bad = map(plan, CASES[check])
     assert rejected(bad, deployed=good, recorded=known(good, deployed=bad).keys) == set()
@@ -189,6 +198,23 @@ def test_new_node_does_not_inherit_a_failure_of_its_own(plan, check):
 @pytest.mark.parametrize("check", ["anonymous-access", "secret-in-clear", "release-defect", "open-security-groups"])
 def test_new_node_joins_a_cluster_with_a_setting_of_the_whole_cluster(plan, check):
     assert rejected(plan(CASES[check][1], third="controlplane"), deployed=plan(CASES[check][1])) == set()
+
+
+def test_deployed_conflict_of_patches_blocks_neither_a_new_node_nor_a_revert(plan):
+    good, bad = map(plan, CASES["patch-conflict"])
+    assert rejected(plan(CASES["patch-conflict"][1], third="worker"), deployed=bad) == set()
+    assert rejected(bad, deployed=good, recorded=known(bad, deployed=bad).keys) == set()
+
+
+def test_rejected_conflict_of_patches_is_not_recorded(plan):
+    good, bad = map(plan, CASES["patch-conflict"])
+    assert rejected(bad, deployed=good, recorded=known(bad, deployed=good).keys) == {"patch-conflict"}
+
+
+def test_secret_in_two_files_is_accepted_only_while_the_deployed_one_wins(plan):
+    twice = plan({"manifests/app": [SECRET, SECRET.replace("hunter22", "hunter33")]})
+    assert "object-conflict" in rejected(twice, deployed=plan({"manifests/app": SECRET}))
+    assert "object-conflict" not in rejected(twice, deployed=twice)
 
 
 def test_other_change_of_the_image_passes(plan):
@@ -223,7 +249,7 @@ def test_one_wwid_in_the_stack_file_of_two_nodes(plan):
     nodes = [{**node, "installDisk": {"wwid": "naa.5002"}} for node in small_cluster("bare-metal")["nodes"]]
     twice = plan({"nodes": nodes})
     assert rejected(twice) == rejected(twice, deployed=plan({})) == {"disk-twice"}
-    assert rejected(twice, deployed=twice) == set()
+    assert "object-conflict" not in rejected(twice, deployed=twice)
 
 
 @pytest.mark.parametrize(

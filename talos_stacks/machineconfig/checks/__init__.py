@@ -19,6 +19,7 @@ from talos_stacks.machineconfig.checks import (
     boot_image,
     cni,
     components,
+    conflicts,
     contract_format,
     control_plane_needs,
     disks,
@@ -154,6 +155,8 @@ PATCH_CHECKS: tuple[Check[NodePatches], ...] = (
 
 WARNING_CHECKS: tuple[Check[NodePatches], ...] = (
     Check(secrets.IN_PLAINTEXT, secrets.check_plaintext_secrets, per_patch=True, scope="cluster"),
+    Check(conflicts.PATCH_CONFLICT, conflicts.check_patch_conflicts, scope="cluster"),
+    Check(conflicts.OBJECT_CONFLICT, conflicts.check_object_conflicts, scope="cluster"),
     Check("overwritten", managed_fields.check_overwritten_fields),
     Check("grub-only-arguments", machine.check_grub_only_arguments),
     Check("empty-search-domains", network.check_empty_search_domains),

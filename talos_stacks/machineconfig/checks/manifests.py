@@ -19,7 +19,7 @@ _REQUIRED_KEYS = (("apiVersion",), ("kind",), ("metadata", "name"))
 
 def check_inline_manifests(node_patches: NodePatches) -> Iterator[Finding]:
     """Reject an inline manifest that is not YAML, or that has an object without apiVersion, kind or name."""
-    for part, name, text in _inline_manifests(node_patches):
+    for part, name, text in inline_manifests(node_patches):
         for line, message, hint in _manifest_errors(text.text):
             is_block = isinstance(text.node, ScalarNode) and text.node.style in ("|", ">")
             location = replace(text, line=text.line + line) if is_block else text
@@ -33,14 +33,15 @@ def check_exposed_secrets(final: FinalConfig) -> Iterator[Finding]:
     if not (final.topology.talos_access and final.node.is_controlplane):
         return
     node_patches = NodePatches(final.topology, final.node, [patch for patch in final.patches if not patch.is_withheld])
-    for part, name, text in _inline_manifests(node_patches):
+    for part, name, text in inline_manifests(node_patches):
         if has_placeholder(text.text) or has_secret(text.text):
             message = f"manifest {part.format_value(name)} has a secret that os:reader and os:operator can read"
             hint = "move it to a Secret of its own in a manifest folder (docs/how-to/manifests.md#secrets)"
             yield node_patches.finding(part, text, message, hint, called=name)
 
 
-def _inline_manifests(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
+def inline_manifests(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, Entry]]:
+    """Yield the document, the name and the text of each inline manifest."""
     manifests = [
         (part, item, "contents")
         for part, entries in node_patches.fields("cluster", "inlineManifests")

@@ -87,7 +87,7 @@ class NodePatches:
 
     @cached_property
     def all_parts(self) -> tuple[PatchPart, ...]:
-        return tuple(part for patch in self.patches for part in _parts_of(patch))
+        return tuple(part for patch in self.patches for part in parts_of(patch))
 
     @cached_property
     def parts(self) -> tuple[PatchPart, ...]:
@@ -154,7 +154,7 @@ def _entry_kinds(path: tuple[str, ...]) -> frozenset[str]:
 
 
 @lru_cache(maxsize=128)
-def _parts_of(patch: Patch) -> tuple[PatchPart, ...]:
+def parts_of(patch: Patch) -> tuple[PatchPart, ...]:
     try:
         return tuple(PatchPart(patch, document, index) for index, document in enumerate(parse(patch.text)))
     except ConfigError:  # the yaml check reports this
