@@ -98,7 +98,9 @@ class Oracle:
         return reaction is Reaction.RIGHT or world.fault.effect is not Effect.LOST_LABEL
 
     def _judge_repair(self, error, stuck):
-        if error:
+        # A pod that no Node accepts any longer stays, unless the config changes its label. No config here has labels.
+        keeps_last_pod = self._world.fault.effect is Effect.LOST_LABEL and "replacement cannot be scheduled" in error
+        if error and not keeps_last_pod:
             self._violate(3, f"has failed: {error}")
         first = [name for name in self._order if name != "cp1"][: self._scenario.at_once]
         may_have_moved = self._scenario.uses_control_plane  # The control plane goes first, and its drain moves pods.
