@@ -21,6 +21,7 @@ from talos_stacks.lifecycle.health.polling import warn
 from talos_stacks.lifecycle.node.drain_preflight import require_drainable
 from talos_stacks.lifecycle.node.lease_gate import LeaseReader
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.task_inputs import drain_guard_of
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
@@ -88,7 +89,8 @@ class AddressMoves(LocatedNodes):
 
     async def _check_drains(self, moves: Sequence[Move]) -> None:
         drained = [NodeRef.of(self._located(move.node)) for move in moves]
-        await require_drainable(self._topology, drained, self._control_planes, self._credentials, log_progress)
+        guard = drain_guard_of(self._topology)
+        await require_drainable(guard, drained, self._control_planes, self._credentials, log_progress)
 
     async def _in_order(self, moves: Sequence[Move]) -> list[Move]:
         """Put the started moves first. Within a role, unhealthy nodes precede the others, which would wait for them."""

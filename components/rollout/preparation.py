@@ -12,6 +12,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.engine.invocation import is_partial_update
 from talos_stacks.lifecycle.health.polling import all_of, label
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.lifecycle.node.task_inputs import drain_guard_of
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
@@ -233,7 +234,7 @@ class Preparation(RolloutPart):
             return
         with as_run_error(OperationError):
             await require_drainable(
-                self._topology,
+                drain_guard_of(self._topology),
                 drained,
                 [NodeRef.of(node) for node in self._control_planes],
                 await self._credentials(),

@@ -20,10 +20,9 @@ from talos_stacks.engine.stack_lock import hold_stack_lock, remove_killed_comman
 from talos_stacks.engine.stack_state import StackState, read_imported_secrets
 from talos_stacks.engine.statefiles import can_read_locks
 from talos_stacks.engine.tools import PULUMI, find_tool
-from talos_stacks.lifecycle.node.drain_preflight import drain_guard_of
 from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_losses
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node.task_inputs import routes_during_moves
+from talos_stacks.lifecycle.node.task_inputs import drain_guard_of, routes_during_moves
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.state.update_records import NONE_CHANGED
 from talos_stacks.topology import KubeadmNode, Node

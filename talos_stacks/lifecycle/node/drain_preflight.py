@@ -13,11 +13,9 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import ONE_TRY, QUICK_PROBE, Report, warn
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.workload import casualties
 from talos_stacks.lifecycle.workload.baseline import gather_few
 from talos_stacks.lifecycle.workload.spec import WorkloadCheck
-from talos_stacks.topology import Topology
 
 WILL_STOP = "no drain will begin on a node with these, because they would not come back:"
 
@@ -34,12 +32,6 @@ class Obstacles:
     def describe(self, summary: str) -> list[str]:
         lines = [f"  {name}: {kind}" for name, found in self.by_node.items() for kind in casualties.describe(found)]
         return [summary, *lines, casualties.describe_fix(item for found in self.by_node.values() for item in found)]
-
-
-def drain_guard_of(topology: Topology) -> WorkloadCheck | None:
-    """Return the settings by which a pod or a VM stops a drain, or None if none does."""
-    check = health_checks_of(topology).workloads
-    return check if casualties.is_guarded(topology.rollout.drain.timeout, check) else None
 
 
 async def find_obstacles(
@@ -68,7 +60,7 @@ async def _needs_repair(api: Client, client_pool: ClientPool, machine: NodeRef) 
 
 
 async def require_drainable(
-    topology: Topology,
+    guard: WorkloadCheck | None,
     drained: Sequence[NodeRef],
     control_planes: Sequence[NodeRef],
     credentials: Credentials,
@@ -81,13 +73,12 @@ async def require_drainable(
     It only warns if one of these nodes, or of the other ``changing`` ones, is unhealthy: the rollout may be its repair.
     The same goes for Kubernetes, so nothing is raised while that is down.
     """
-    check = drain_guard_of(topology)
-    if check is None or not drained:
+    if guard is None or not drained:
         return
     try:
         async with QUICK_PROBE.client_pool(credentials) as client_pool:
             api = await ready_api(client_pool, control_planes, control_planes[-1], ONE_TRY)
-            obstacles = await find_obstacles(api, client_pool, drained, check)
+            obstacles = await find_obstacles(api, client_pool, drained, guard)
             if not obstacles:
                 return
             unhealthy = await gather_few(_needs_repair(api, client_pool, machine) for machine in {*drained, *changing})

@@ -145,7 +145,7 @@ class MachineNode:
         async def find(client: Client, name: str) -> list[Reference]:
             return await casualties.find_protected(client, await pods_to_evict(client, name), check)
 
-        if casualties.is_guarded(task.drain_timeout, check) and (found := await self._call_by_name(find, [])):
+        if check.guards_drain(task.drain_timeout) and (found := await self._call_by_name(find, [])):
             raise OperationError(
                 f"{label(task.machine)}: was not drained, because it has {'; '.join(casualties.describe(found))};"
                 f" {casualties.describe_fix(found)}"

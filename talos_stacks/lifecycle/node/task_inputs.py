@@ -62,6 +62,12 @@ def health_checks_of(topology: Topology) -> HealthChecks:
     return HealthChecks(checks, timeout, topology.allow_scheduling_on_control_planes, workloads, detected)
 
 
+def drain_guard_of(topology: Topology) -> WorkloadCheck | None:
+    """Return the settings by which a pod or a VM stops a drain, or None if none does."""
+    check = health_checks_of(topology).workloads
+    return check if check.guards_drain(topology.rollout.drain.timeout) else None
+
+
 def outage_fields(topology: Topology, node: Node, control_planes: ControlPlanes) -> dict[str, Any]:
     return {
         **task_fields(topology, node, control_planes),

@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.node.leftover_cordons import forgetting_command
 from talos_stacks.lifecycle.node.open_records import Work, read_open_records
 from talos_stacks.lifecycle.node.outage import UNFINISHED_UPGRADE, Disruption, NodeOutage
 from talos_stacks.lifecycle.node.spec import NodeRef, Outage, PriorState
-from talos_stacks.lifecycle.node.task_inputs import outage_fields, possible_members
+from talos_stacks.lifecycle.node.task_inputs import drain_guard_of, outage_fields, possible_members
 from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey, resolved
 from talos_stacks.lifecycle.rollout.operation import NodeOperation
@@ -74,7 +74,8 @@ class RollingReboot:
         members = [NodeRef.of(node) for node in self._members]
         interrupted = await self._find_interrupted(nodes, members)
         drained = [NodeRef.of(node) for node in nodes]
-        await require_drainable(self._topology, drained, members, self._credentials, self._wait_options.report)
+        guard = drain_guard_of(self._topology)
+        await require_drainable(guard, drained, members, self._credentials, self._wait_options.report)
         change = NodeChange(_COMMAND, nodes=names, takes_down=True)
         async with forgetting_command(_COMMAND, members, self._credentials):
             for is_controlplane in (True, False):

@@ -8,7 +8,7 @@ from talos_stacks.clients.kubernetes.drain import is_unmanaged
 from talos_stacks.clients.kubernetes.objects import Object, Objects, Reference
 from talos_stacks.clients.kubernetes.pods import Pod, is_active
 from talos_stacks.lifecycle.workload.presets import field_of
-from talos_stacks.lifecycle.workload.spec import SKIP, WorkloadCheck, is_skipped
+from talos_stacks.lifecycle.workload.spec import SKIP, WorkloadCheck
 
 _KUBEVIRT = "/apis/kubevirt.io/v1"
 _POD, _INSTANCE = "Pod", "VirtualMachineInstance"
@@ -54,13 +54,8 @@ def _migrates(instance: Object) -> bool:
     return strategy == "External" or (can_migrate and strategy in ("LiveMigrate", "LiveMigrateIfPossible"))
 
 
-def is_guarded(drain_timeout: float, check: WorkloadCheck) -> bool:
-    """Return whether casualties can stop a drain at all."""
-    return bool(drain_timeout) and check.is_enabled and not is_skipped()
-
-
 async def find_protected(client: Client, pods: Sequence[Pod], check: WorkloadCheck) -> list[Reference]:
-    """Return the casualties that stop a drain which `is_guarded`. Raises KubernetesError."""
+    """Return the casualties that stop a guarded drain. Raises KubernetesError."""
     included = [pod for pod in pods if pod["metadata"]["namespace"] not in check.excluded_namespaces]
     return await find_casualties(client, included)
 

@@ -35,6 +35,10 @@ class WorkloadCheck:
     excluded_namespaces: tuple[str, ...] = ()
     timeout: float = 0.0
 
+    def guards_drain(self, drain_timeout: float) -> bool:
+        """Return whether a pod or a VM that would not come back stops a drain with this timeout."""
+        return bool(drain_timeout) and self.is_enabled and not is_skipped()
+
 
 DEFAULT_WORKLOAD_CHECK = WorkloadCheck()
 
