@@ -7,6 +7,15 @@
 # a test of a check alone still passes when its caller ignores the result.
 
 Updates:
+  - text: A leftover copy of a patch or a manifest cannot override the original.
+    every_run:
+      - machineconfig/test_conflicts.py::test_only_different_numbers_or_directories_order_two_values
+      - machineconfig/test_conflicts.py::test_object_may_be_in_two_manifest_files_only_with_the_same_contents
+      - state/test_known_findings.py::test_mistake_is_an_error_until_it_is_deployed_or_waived
+  - text: A copied stack shares no node's patches with its original.
+    every_run:
+      - cli/test_new_from.py::test_copy_gets_its_own_copy_of_the_patches_of_each_node
+      - cli/test_new_from.py::test_copy_cannot_keep_the_name_of_a_node
   - text: One run reports all stack file errors, or else all patch errors.
     every_run:
       - cli/test_check.py::test_all_stack_file_errors_are_reported_and_then_all_patch_errors
@@ -346,6 +355,15 @@ Updates:
   - text: An import that succeeds passes `check`.
     every_run:
       - migration/talos/test_manifests.py::test_import_writes_nothing_if_the_secrets_exceed_the_size_limit
+      - migration/talos/test_manifests.py::test_large_secret_becomes_an_encrypted_file_that_a_repeated_import_keeps
+  - text: An import encrypts every text that is not clearly public, and leaves ordinary settings readable.
+    every_run:
+      - migration/talos/test_public_values.py::test_token_is_encrypted_in_every_field_that_identifies_no_hardware_and_has_no_fixed_format
+      - migration/talos/test_public_values.py::test_ordinary_word_is_encrypted_where_nothing_says_that_it_is_a_setting
+      - migration/talos/test_public_values.py::test_ordinary_settings_stay_readable
+  - text: An import lists a public address as a /32, unless the platform of an adopted VM needs the subnet.
+    every_run:
+      - migration/talos/test_public_addresses.py::test_node_network_has_no_public_address_but_those_of_the_nodes
   - text: An imported stack stays valid without `importFrom`, and in a lab.
     every_run:
       - migration/talos/test_imported_key.py::test_stack_stays_valid_with_generated_secrets

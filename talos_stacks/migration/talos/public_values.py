@@ -19,7 +19,7 @@ from talos_stacks.migration.talos.derive_patches import type_at
 _OPAQUE_FIELDS = "device devices digest duidv6 hardwareAddr image match modalias model permanentAddr serial uuid wwid"
 """The fields of Talos that identify hardware or an image. Their values look random, and are public."""
 _NAMING_FIELDS = """adActorSystem adSelect add advertise aliases allowedIPs arpValidate audiences certExtraSANs certSANs
-    cgroupRankingExpression cipher clusterDNS containers cpu cpus destination drop emulator endpoints
+    cgroupRankingExpression cipher clusterDNS containers cpu cpus destination drop emulator endpoint endpoints
     energyPerformancePreference excludeAdvertisedNetworks failOverMac fallback gateway governor ip library link links
     machine master memory mountpoint network networks nodes op options parent pciID peerEndpoints pool primary
     primaryReselect rules server servers slice subject subjectRegex swap triggerExpression volume vrf"""

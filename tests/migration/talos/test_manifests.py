@@ -209,6 +209,14 @@ def test_large_secret_becomes_an_encrypted_file_that_a_repeated_import_keeps(pro
     assert reference in project.secrets.values()
 
 
+def test_import_writes_nothing_if_the_secrets_exceed_the_size_limit(project, monkeypatch, capsys):
+    monkeypatch.setattr("talos_stacks.core.limits.CONFIG_BYTES", 4 << 10)
+    project.use(ExampleCluster())
+    assert project.run_import() == 1 and not (project.folder / "Pulumi.prod.yaml").exists()
+    error = " ".join(capsys.readouterr().err.split())
+    assert "its largest values: machineSecrets" in error and "--plaintext" not in error
+
+
 def test_repeated_import_fails_while_the_stack_file_has_an_oversized_secret_of_an_earlier_one(project, capsys):
     project.use(with_manifest(ACCOUNT))
     assert project.run_import() == 0
