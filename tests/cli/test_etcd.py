@@ -14,7 +14,6 @@ from tests.compatibility.pins import assert_pinned_keys
 from tests.components.changes.support import warnings_for
 from tests.docs.outputs import assert_documented
 from tests.simulator.machine.lab import Lab, until
-from tests.simulator.machine.support import state as etcd_state
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
@@ -221,7 +220,7 @@ async def test_restore_rejects_healthy_quorum_wrong_file_and_wrong_key(
     cp1 = commands.lab.named("cp1")
     await cp1.power_off()
     await cp1.power_on()
-    await until(lambda: etcd_state(commands.lab, "cp1") == "Running", "cp1 starts etcd without quorum")
+    await until(lambda: cp1.session and cp1.session.etcd and cp1.session.etcd.state == "Running", "cp1 starts etcd")
     await until(lambda: cp1.session.etcd.message == "context deadline exceeded", "its first health check fails")
     result = await commands.json("etcd", "status", code=2)
     assert result["findings"][0].startswith("quorum is lost: etcd on cp1 has no leader")

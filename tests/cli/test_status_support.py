@@ -4,7 +4,7 @@ from datetime import date, timedelta
 
 from talos_stacks.engine.status.evaluate import TalosSupport
 from talos_stacks.lifecycle.health.cluster import NodeReport
-from talos_stacks.machinery.releases.compatibility import RELEASE_DATES
+from talos_stacks.machinery.releases.compatibility import NEXT_TALOS, RELEASE_DATES
 
 LATEST = max(RELEASE_DATES)
 TODAY = RELEASE_DATES[LATEST] + timedelta(days=60)
@@ -22,10 +22,11 @@ def test_oldest_version_counts_and_its_nodes_are_named() -> None:
     assert support.notes[0].startswith("Talos v1.12 (on w1) is out of community support; upgrade to v1.13 ")
 
 
-def test_upgrade_to_an_untested_version_is_not_advised() -> None:
-    support = TalosSupport.of({"cp1": NodeReport(version="v1.14.9")}, TODAY)
+def test_upgrade_to_an_untested_version_is_not_advised(monkeypatch) -> None:
+    monkeypatch.setitem(RELEASE_DATES, NEXT_TALOS, TODAY)
+    support = TalosSupport.of({"cp1": CURRENT}, TODAY)
     assert support.state == "ended"
-    assert "runs v1.15 only untested" in support.notes[0] and "upgrade" not in support.notes[0]
+    assert f"runs {NEXT_TALOS} only untested" in support.notes[0] and "upgrade" not in support.notes[0]
 
 
 def test_old_talos_stacks_admits_that_it_cannot_know() -> None:

@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.sources import Sources
 from tests.machineconfig.stacks import PATCHES, raw, write
 from tests.projects import old_project
 from tests.topology.stacks import valid
+from tests.versions import CONTRACT_1_14
 
 SYSCTL = "machine: {sysctls: {vm.swappiness: '1'}}\n"
 TIME = "all/26-time.yaml.j2"
@@ -120,7 +121,7 @@ def test_data_that_a_built_in_template_reads_is_not_reported(root: Path) -> None
 def test_deleted_copy_in_an_old_project_stays_deleted(tmp_path: Path) -> None:
     root = old_project(tmp_path) / "patches"
     (root / "all/35-discovery.yaml.j2").unlink()
-    plan = make_plan(valid(), patches=root)
+    plan = make_plan({**valid(), "versions": CONTRACT_1_14}, patches=root)
     patches = [patch for patches in plan.patches.values() for patch in patches]
     assert not [patch for patch in patches if patch.is_built_in or "discovery" in patch.source]
 
@@ -128,12 +129,12 @@ def test_deleted_copy_in_an_old_project_stays_deleted(tmp_path: Path) -> None:
 @pytest.mark.parametrize("has_stacks_mk", [True, False])
 def test_renamed_copies_in_an_old_project_apply_once(has_stacks_mk: bool, tmp_path: Path) -> None:
     root = old_project(tmp_path) / "patches"
-    before = make_plan(raw(), patches=root).patches["cp1"]
+    before = make_plan(raw(versions=CONTRACT_1_14), patches=root).patches["cp1"]
     if not has_stacks_mk:
         (tmp_path / "stacks.mk").unlink()
     for path in list(root.rglob("[0-9]*.j2")):
         path.rename(path.with_name(path.name.replace(".yaml", "-ours.yaml")))
-    after = make_plan(raw(), patches=root).patches["cp1"]
+    after = make_plan(raw(versions=CONTRACT_1_14), patches=root).patches["cp1"]
     assert sorted(patch.text for patch in after) == sorted(patch.text for patch in before)
 
 

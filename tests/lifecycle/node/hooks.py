@@ -31,6 +31,7 @@ def deploy(memory, monkeypatch):
         machine.version = TALOS
         machine.config = config_of(machine.role)
         machine.resources["LinkStatuses"] = {}
+        memory.kubernetes.register(machine)
     return memory
 
 
