@@ -55,6 +55,13 @@ def _component(component: Component) -> Call:
     return lambda client, _: client.component(component)
 
 
+def _specs(namespace: str, kind: str) -> Call:
+    async def call(client: Client, _: Inputs) -> dict[str, bytes]:
+        return {name: resource.spec for name, resource in (await client.resources(namespace, kind)).items()}
+
+    return call
+
+
 def _pull_component(component: Component, image: str) -> Call:
     return lambda client, inputs: client.pull_component(component, image, timeout=inputs.timeout)
 
@@ -113,6 +120,12 @@ _HARMLESS: Mapping[str, Call] = {
     "pull_ok": lambda client, inputs: client.pull(inputs.installer, timeout=inputs.timeout),
     "install_nothing": lambda client, inputs: client.install("", timeout=inputs.timeout),
 }
+ETCD_SPECS: Mapping[str, Call] = {
+    "etcd_service": _specs("etcd", "EtcdServiceSpecs.etcd.talos.dev"),
+    "etcd_pki": _specs("etcd", "PKIStatuses.etcd.talos.dev"),
+    "static_pod_secrets": _specs("controlplane", "SecretStatuses.kubernetes.talos.dev"),
+}
+"""The resources that show whether etcd and kube-apiserver run with their current settings and CAs."""
 _SCSI_DISK = "/pci0000:00/0000:00:06.0/virtio3/host0/target0:0:0/0:0:0:0"
 _METAL: Mapping[str, Call] = {
     "partitions": lambda client, _: client.partitions(),
@@ -137,6 +150,8 @@ _METAL: Mapping[str, Call] = {
 """The calls that only the recordings in metal mode have. Their disks are those of the recorded machine."""
 CALLS: Mapping[str, Call] = {
     **_HARMLESS,
+    **ETCD_SPECS,
+    "membership": lambda client, _: client.etcd_membership(),
     "apply": lambda client, inputs: client.apply(inputs.configuration, timeout=inputs.timeout),
     "bootstrap": lambda client, inputs: client.bootstrap(timeout=inputs.timeout),
     "bootstrap_recover": lambda client, inputs: client.bootstrap(recover=True, timeout=inputs.timeout),
@@ -166,23 +181,29 @@ PLANS: Mapping[str, Plan] = {
         (ANONYMOUS, "apply"),
     ),
     # The last call leads to the next state, in which etcd has failed until the machine reboots.
-    "controlplane-before-bootstrap": _as(ADMIN, *_HARMLESS, "forfeit", "defragment", "bootstrap_recover"),
-    "controlplane-bootstrap-recover-without-snapshot": _as(ADMIN, "services", "machine_status", "has_db"),
+    "controlplane-before-bootstrap": _as(
+        ADMIN, *_HARMLESS, "membership", "etcd_service", "forfeit", "defragment", "bootstrap_recover"
+    ),
+    "controlplane-bootstrap-recover-without-snapshot": _as(ADMIN, "services", "machine_status", "has_db", "membership"),
     # Recorded on the leader of etcd, which the last call changes.
     "controlplane-healthy": (
         *((role, name) for role in (ADMIN, READER, OPERATOR, ANONYMOUS) for name in _HARMLESS),
         *_as(ETCD_BACKUP, "version", "services", "machine_status", "etcd_status", "members_local"),
         *_as(ETCD_BACKUP, "alarms", "snapshot"),
+        *((role, "membership") for role in (ADMIN, READER, OPERATOR, ETCD_BACKUP)),
+        *_as(ADMIN, *ETCD_SPECS),
         *_as(ADMIN, "bootstrap", "defragment", "disarm", "reset_bad_label", "pull_api_missing", "forfeit"),
     ),
-    "worker-healthy": _as(ADMIN, *_HARMLESS, "bootstrap", "forfeit", "defragment", "disarm", "recover_junk"),
+    "worker-healthy": _as(
+        ADMIN, *_HARMLESS, "membership", "bootstrap", "forfeit", "defragment", "disarm", "recover_junk"
+    ),
     "controlplane-learner": _as(
-        ADMIN, "services", "machine_status", "etcd_status", "members_local", "members", "alarms", "has_db"
+        ADMIN, "services", "machine_status", "etcd_status", "members_local", "members", "alarms", "has_db", "membership"
     ),
     "controlplane-etcd-killed-during-snapshot": _as(ADMIN, "snapshot"),
     "controlplane-etcd-just-killed": _as(ADMIN, "services", "machine_status"),
     "controlplane-quorum-lost": (
         *_as(ADMIN, "services", "machine_status", "members", "members_local", "etcd_status", "alarms", "snapshot"),
-        *_as(ADMIN, "remove_unknown", "forfeit", "has_db", "kubeconfig"),
+        *_as(ADMIN, "remove_unknown", "forfeit", "has_db", "kubeconfig", "membership"),
     ),
 }

@@ -23,18 +23,20 @@ _CONTAINER_MODE = (
     Difference("*", "disks", "Disks.messages*", "a container has no disks"),
     *(
         Difference("*", "services", f"*.services({service}).*", "the service does not run in a container")
-        for service in ("auditd", "dashboard", "syslogd", "udevd")
+        for service in ("auditd", "dashboard", "sandboxd", "syslogd", "udevd")
     ),
     Difference("*", "install_nothing", "Upgrade.*", "a container has no installer"),
 )
 _RIG = (
     Difference("*", "time", "*.sync_disabled", "time sync was off, because the machines had no network"),
+    Difference("v1.15/*", "schematic", "*.metadata.author", "the recorded machines had a handmade schematic file"),
     *(
         Difference("v1.13/controlplane-before-bootstrap", call, path, "a fault of the test rig crashed the kubelet")
         for call, path in (("services", "*.services(kubelet).*"), ("machine_status", "*(services).reason"))
     ),
 )
 SHARED_DIFFERENCES = (
+    Difference("v1.15/maintenance", "version", "*.features", "its only feature is redaction, which no client asks for"),
     Difference("*", "*", "*.metadata.owner", "the simulator has no controllers, and no client reads the owner"),
     Difference("*", "schematic", "*.metadata.description", "no client reads the description of an extension"),
     Difference(
@@ -52,7 +54,7 @@ SHARED_DIFFERENCES = (
     ),
     *(
         Difference("*", call, "ApplyConfiguration.text", "the simulator rejects with the messages of `machinery`")
-        for call in ("dry_empty", "dry_junk", "dry_unknown", "dry_invalid")
+        for call in ("dry_empty", "dry_junk", "dry_label", "dry_unknown", "dry_invalid")
     ),
 )
 DIFFERENCES = (*_CONTAINER_MODE, *_RIG, *SHARED_DIFFERENCES)
@@ -74,7 +76,6 @@ VM_DIFFERENCES = (
     Difference("*", "services", "*.services(dashboard).*", "the recorded build lacked the service"),
     Difference("*", "time", "*.sync_disabled", "time sync was off, because the machines had no network"),
     Difference("*", "kube-[cs]*", "*.enabled", "the recorded node was too slow to run these two static pods"),
-    Difference("*", "dry_label", "ApplyConfiguration.text", "the simulator rejects with the messages of `machinery`"),
 )
 _OTHER_SERVICES = ("apid", "auditd", "containerd", "cri", "machined", "sandboxd", "syslogd", "trustd", "udevd")
 _NOT_KEPT_IN_MEMORY = (
@@ -94,7 +95,7 @@ _REJECTED_CONFIGS = ("empty", "junk", "unknown", "invalid", "selector_*")
 MEMORY_DIFFERENCES = (
     *(Difference("*", call, path, "the cluster in memory omits it") for call, path in _NOT_KEPT_IN_MEMORY),
     *(Difference("*", f"dry_{name}", "*", "it does not validate configs") for name in _REJECTED_CONFIGS),
-    Difference("v1.14/*", "dry_label", "*", "it does not validate configs"),
+    Difference("v1.1[45]/*", "dry_label", "*", "it does not validate configs"),
     *(
         Difference("v1.1[23]/[cw]*", call, "*", "it does not compare configs, so none needs a reboot")
         for call in ("dry_env", "dry_env_noreboot")

@@ -15,7 +15,7 @@ _OWN_VALUE = re.compile(
     r"""(^|\.)(
         hostname | legacy_members | peer_urls | client_urls | id | member_id | leader | raft_\w+ | db_size\w*
         | protocol_version | storage_version | go_version | sha | arch | image | args | proto_spec | yaml_spec
-        | version | created | updated | ts | last_change | bytes
+        | version | created | updated | ts | last_change | bytes | \w+_fingerprint
     )$""",
     re.VERBOSE,
 )

@@ -32,6 +32,10 @@ SPECS: Mapping[str, type[Message]] = {
     "ControllerManagerConfigs.kubernetes.talos.dev": resources_pb2.ControllerManagerConfigSpec,
     "SchedulerConfigs.kubernetes.talos.dev": resources_pb2.SchedulerConfigSpec,
     "KubeletSpecs.kubernetes.talos.dev": resources_pb2.KubeletSpecSpec,
+    "EtcdMembershipStatuses.etcd.talos.dev": resources_pb2.EtcdMembershipStatusSpec,
+    "EtcdServiceSpecs.etcd.talos.dev": resources_pb2.EtcdServiceSpecSpec,
+    "PKIStatuses.etcd.talos.dev": resources_pb2.EtcdPKIStatusSpec,
+    "SecretStatuses.kubernetes.talos.dev": resources_pb2.SecretsStatusSpec,
 }
 """The resource types without secrets. The spec of every other type is removed."""
 _HANG_TIMEOUT = 0.5  # seconds

@@ -1,6 +1,7 @@
 """The client sends the recorded requests and reads every recorded answer correctly."""
 
 import asyncio
+import base64
 import gzip
 import itertools
 import json
@@ -11,7 +12,8 @@ import pytest
 
 from talos_stacks.clients.talos import ApplyMode, Code, TalosError, models
 from talos_stacks.clients.talos.machine_config import KUBELET, STATIC_PODS
-from tests.contract.calls import ANONYMOUS, CALLS, PLANS, Inputs
+from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
+from tests.contract.calls import ADMIN, ANONYMOUS, CALLS, ETCD_SPECS, PLANS, Inputs
 from tests.contract.recordings import CLOSED, HANG, METAL_STATES, STATES, UNTRUSTED, VM_STATE, find, load, outcome
 from tests.contract.replay import CONFIGURATION, MANIFEST, content, replaying
 
@@ -41,7 +43,8 @@ def version(wire):
     if len(wire) > 1:  # the Version call was rejected, and the resource was read
         return models.Version(spec(wire)["version"], "", "", "", rbac=False)
     info, platform = message(wire)["version"], message(wire)["platform"]
-    return models.Version(info["tag"], info["arch"], platform["name"], platform["mode"], "features" in message(wire))
+    rbac = "rbac" in message(wire).get("features", {})
+    return models.Version(info["tag"], info["arch"], platform["name"], platform["mode"], rbac)
 
 
 def since_start(events):
@@ -123,6 +126,16 @@ def etcd_status(wire):
     )
 
 
+def membership(wire):
+    status = spec(wire) if resources(wire) else {}
+    phase = models.MembershipPhase[status.get("phase", "PREPARING")]
+    return models.EtcdMembership(phase, status.get("member_id", ""), status.get("error", ""))
+
+
+def specs(wire):
+    return {it["metadata"]["id"]: base64.b64decode(it["spec"]["proto_spec"]) for it in resources(wire)}
+
+
 def alarms(wire):
     raised = message(wire).get("member_alarms", ())
     return tuple(models.EtcdAlarm(int(alarm["member_id"]), alarm["alarm"]) for alarm in raised)
@@ -157,6 +170,8 @@ RESULTS = {
     "members": members,
     "members_local": members,
     "etcd_status": etcd_status,
+    "membership": membership,
+    **dict.fromkeys(ETCD_SPECS, specs),
     "alarms": alarms,
     "snapshot": lambda wire: len(data(wire[0])),
     **{name: applied for name in CALLS if name == "apply" or name.startswith("dry_")},
@@ -212,9 +227,33 @@ async def test_client_reads_the_recorded_answers(name):
 async def test_etcd_call_that_hangs_is_explained_by_the_service_list(name):
     calls = {call["call"]: call for call in load(name)["calls"]}
     both = {**calls["etcd_status"], "wire": [*calls["etcd_status"]["wire"], *calls["services"]["wire"]]}
+    reason = "etcd has not started" if "membership" in calls else "etcd is Preparing: Running pre state"
     async with replaying(both, TIMEOUT) as (client, _):
-        with pytest.raises(TalosError, match="etcd is Preparing: Running pre state"):
+        with pytest.raises(TalosError, match=reason):
             await client.etcd_status()
+
+
+@pytest.mark.parametrize(
+    ("name", "state"),
+    [
+        *((name, "awaits the bootstrap") for name in find("controlplane-before-bootstrap")),
+        *((name, "has failed") for name in find("controlplane-bootstrap-recover-without-snapshot")),
+        *((name, "runs") for kind in ("healthy", "learner", "quorum-lost") for name in find(f"controlplane-{kind}")),
+    ],
+)
+async def test_local_etcd_is_read_alike_on_every_version(name, state):
+    calls = {call["call"]: call for call in load(name)["calls"] if call["as"] == ADMIN}
+    healthy = load(f"{name.partition('/')[0]}/controlplane-healthy")["calls"]
+    calls["version"] = next(call for call in healthy if call["call"] == "version")
+    wire = [exchange for it in ("services", "version", "membership") if it in calls for exchange in calls[it]["wire"]]
+    async with replaying({"as": ADMIN, "wire": wire}, TIMEOUT) as (client, _):
+        local = await read_local_etcd(client)
+    seen = {
+        "awaits the bootstrap": local.awaits_bootstrap,
+        "has failed": "error verifying snapshot" in local.failure,
+        "runs": local.running,
+    }
+    assert [it for it, applies in seen.items() if applies] == [state]
 
 
 def test_every_recording_is_of_a_known_kind():

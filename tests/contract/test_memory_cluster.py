@@ -28,7 +28,6 @@ WITHOUT_RECORDING = {
     *("Infos", "KubeletConfigs", "KubeletSecrets", "KubernetesRootSecrets", "KubernetesSecrets", "Members"),
     *("ExtraManifestsConfigs", "Nodenames", "StaticPods", "SystemDisks", "UnattendedInstallStatuses"),
     *("EtcdSpecs", "Rollback", "StaticPodStatuses"),
-    *("EtcdMembershipStatuses", "EtcdServiceSpecs", "PKIStatuses", "SecretStatuses"),
 }
 NOT_COMPARED = {
     **dict.fromkeys(WITHOUT_RECORDING, "there is no recording of it"),

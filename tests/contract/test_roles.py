@@ -11,19 +11,21 @@ from tests.contract.calls import OPERATOR, READER
 CALLS = {
     "read the machine config with the CA keys": ("config", "configs"),
     "get an admin kubeconfig": ("kubeconfig",),
-    "change the config": ("dry_label",),
+    "change the config": ("dry_same",),
     "read files": ("boot_id",),
     "read node status": ("version", "services", "machine_status"),
     "read etcd status": ("etcd_status", "members_local", "alarms"),
-    "read manifests with the bootstrap token": ("manifests",),
+    "read manifests with the bootstrap token, up to Talos 1.14": ("manifests",),
     "take etcd snapshots": ("snapshot",),
     "pull images": ("pull_ok",),
 }
 """The recorded calls behind each phrase of the table."""
+HEALTHY = recordings.find("controlplane-healthy")
+OPEN_MANIFESTS = [state for state in HEALTHY if state < "v1.15"]
 
 
-def exchanges(role: str, name: str) -> list[recordings.Document]:
-    calls = (call for state in recordings.find("controlplane-healthy") for call in recordings.load(state)["calls"])
+def exchanges(role: str, name: str, states: list[str]) -> list[recordings.Document]:
+    calls = (call for state in states for call in recordings.load(state)["calls"])
     return [call["wire"][-1] for call in calls if (call["as"], call["call"]) == (role, name)]
 
 
@@ -34,10 +36,13 @@ def test_role_table_matches_real_talos(role: str) -> None:
     for cell, expected in zip(row.split("|")[2:-1], ("OK", "PERMISSION_DENIED"), strict=True):
         for phrase in filter(None, (phrase.strip(" *") for phrase in cell.split(";"))):
             for name in CALLS[phrase]:
-                assert set(map(recordings.outcome, exchanges(role, name))) == {expected}, phrase
+                states = OPEN_MANIFESTS if name == "manifests" else HEALTHY
+                assert set(map(recordings.outcome, exchanges(role, name, states))) == {expected}, phrase
 
 
 @pytest.mark.parametrize("role", [READER, OPERATOR])
-def test_manifests_include_the_bootstrap_token(role: str) -> None:
-    first = {exchange["answers"][0]["resource"]["metadata"]["id"] for exchange in exchanges(role, "manifests")}
+def test_manifests_show_the_bootstrap_token_only_up_to_talos_1_14(role: str) -> None:
+    first = {it["answers"][0]["resource"]["metadata"]["id"] for it in exchanges(role, "manifests", OPEN_MANIFESTS)}
     assert first == {"00-kubelet-bootstrapping-token"}
+    later = exchanges(role, "manifests", [state for state in HEALTHY if state not in OPEN_MANIFESTS])
+    assert set(map(recordings.outcome, later)) == {"PERMISSION_DENIED"}

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
+from talos_stacks.lifecycle.health.local_etcd import LocalEtcd, read_local_etcd
 from talos_stacks.machinery import client_certificate
 from talos_stacks.simulator.image_factory.images import Registry
 from talos_stacks.simulator.machine.machine import SimulatedMachine
@@ -29,7 +30,8 @@ class Walk:
         self._lab = lab
         self._folder = folder
         self._version = recorded_version(folder)
-        lab.use({"talos": self._version, "kubernetes": "v1.35.0", "contract": "v1.12"})  # all recorded releases take it
+        contract = folder if folder >= "v1.15" else "v1.12"  # as on the recorded machines
+        lab.use({"talos": self._version, "kubernetes": "v1.35.0", "contract": contract})
         self._credentials = {role: _credentials(lab, role) for role in (ADMIN, OPERATOR, READER, ETCD_BACKUP)}
 
     async def run(self) -> None:
@@ -51,9 +53,11 @@ class Walk:
         if not await self._record("maintenance", machine):  # its last call applies the configuration
             await self._configure(machine)
         await until(lambda: machine.session and machine.session.kubelet.running, "the kubelet runs")
-        await until(partial(self._etcd_is, machine, "Preparing"), "etcd waits for the bootstrap")
+        await until(
+            partial(self._local_etcd, machine, lambda etcd: etcd.awaits_bootstrap), "etcd waits for the bootstrap"
+        )
         if await self._record("controlplane-before-bootstrap", machine):  # its last call asks for a recovery
-            await until(partial(self._etcd_is, machine, "Failed"), "the recovery fails")
+            await until(partial(self._local_etcd, machine, lambda etcd: etcd.failure), "the recovery fails")
             await until(lambda: machine.session.stage == "running", "the boot ends without etcd")
             await self._record("controlplane-bootstrap-recover-without-snapshot", machine)
         await self._lab.bootstrap(machine)
@@ -124,6 +128,11 @@ class Walk:
     async def _etcd_is(self, machine: SimulatedMachine, state: str) -> bool:
         etcd = (await self._query(machine, Client.services) or {}).get("etcd")
         return etcd is not None and etcd.state == state
+
+    async def _local_etcd(self, machine: SimulatedMachine, test: Callable[[LocalEtcd], object]) -> bool:
+        """Like the recorded machines, one that reports its membership must have tried to join since."""
+        etcd = await self._query(machine, read_local_etcd)
+        return bool(etcd and test(etcd) and (etcd.membership is None or "member list" in etcd.membership.error))
 
     async def _is_settled_learner(self, machine: SimulatedMachine) -> bool:
         if not (machine.session and machine.session.kubelet.joined and "learner" in machine.session.etcd.message):

@@ -22,13 +22,17 @@ _READER_CALLS = {
     *("EtcdAlarmList", "EtcdMemberList", "EtcdStatus"),
 }
 _SENSITIVE = ("APIServerConfigs", "KubeletSpecs", "MachineConfigs")
+_SENSITIVE_FROM_1_15 = (
+    *("AdmissionControlConfigs", "ControllerManagerConfigs", "ExtraManifestsConfigs", "Manifests", "SchedulerConfigs"),
+    "StaticPods",
+)
 
 
 def check_access(machine, service, name):
     """Raise the error with which Talos rejects a call, or a read of the resource type ``name``."""
     is_configured = machine.stage is not Stage.MAINTENANCE
     if service == "cosi.resource.State":
-        if not is_configured and name in _SENSITIVE:
+        if not is_configured and (name in _SENSITIVE or (machine.manages_etcd and name in _SENSITIVE_FROM_1_15)):
             raise RpcError(Code.PERMISSION_DENIED, "not authorized")
         if name in ("EtcdMembershipStatuses", "EtcdServiceSpecs") and not machine.manages_etcd:
             raise RpcError(Code.PERMISSION_DENIED, f'resource type "{name}.etcd.talos.dev" is not supported')

@@ -88,7 +88,7 @@ def membership_statuses(machine):
     if machine.etcd_state is None or (machine.stage is Stage.BOOTING and not machine.member):
         return {"etcd": status(phase="PREPARING")}
     if machine.member is None:
-        errors = [machine.recovery_error, "failed to build initial etcd cluster: no endpoint responds"]
+        errors = [machine.recovery_error, "error getting etcd member list: context deadline exceeded"]
         learner = f"{machine.interrupted_learner:016x}" if machine.interrupted_learner else ""
         return {"etcd": status(phase="JOINING", member_id=learner, error="; ".join(filter(None, errors)))}
     phase = "LEARNER" if machine.member.is_learner else "MEMBER"

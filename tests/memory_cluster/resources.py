@@ -33,7 +33,8 @@ def _machine_statuses(machine):
         for name, (state, healthy, _) in machine.service_states.items()
         if not (state == "Running" and healthy)
     ]
-    if machine.manages_etcd and machine.is_control_plane and "etcd" not in machine.service_states:
+    needs_etcd = machine.is_control_plane and machine.stage is not Stage.MAINTENANCE
+    if machine.manages_etcd and needs_etcd and "etcd" not in machine.service_states:
         problems.append("etcd not running")
     unmet = dict.fromkeys(machine.unmet, "") | ({"services": ", ".join(problems)} if problems else {})
     if machine.is_up and not machine.runs_kubelet:

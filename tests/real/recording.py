@@ -1,15 +1,17 @@
 """Steps that write the recordings of tests/contract again."""
 
+from collections.abc import Callable
 from pathlib import Path
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.engine.cluster.running_configs import read_talosconfig
+from talos_stacks.lifecycle.health.local_etcd import LocalEtcd, read_local_etcd
 from talos_stacks.machineconfig import installer, make_plan
 from talos_stacks.machinery.releases.versions import read_version
 from tests.contract.calls import ADMIN, ETCD_BACKUP, OPERATOR, READER, Inputs
 from tests.contract.recorder import Document, record, write
-from tests.real.expectations import eventually, expect, expect_equal
+from tests.real.expectations import eventually, expect
 from tests.real.run import Run
 from tests.real.settings import CONTROL_PLANES, SURVIVOR, WORKER
 
@@ -38,19 +40,19 @@ async def record_quorum_lost(run: Run) -> str:
 async def record_new_machine(run: Run) -> str:
     """Take one machine from maintenance mode to a failed bootstrap, and reset it."""
 
-    async def wait_for_etcd(state: str) -> None:
+    async def wait_for_etcd(test: Callable[[LocalEtcd], object]) -> None:
         async def check() -> None:
             async with _admin(run) as client:
-                services = await client.services()
+                services, etcd = await client.services(), await read_local_etcd(client)
             expect("kubelet" in services and services["kubelet"].up, f"the kubelet on {SURVIVOR} is not healthy")
-            expect_equal("etcd" in services and services["etcd"].state, state, f"state of etcd on {SURVIVOR}")
+            expect(test(etcd), f"on {SURVIVOR}, {etcd}")
 
         await eventually(check, run.cluster.timeout)
 
     recordings = [await _record(run, "maintenance", SURVIVOR)]
-    await wait_for_etcd("Preparing")
+    await wait_for_etcd(lambda etcd: etcd.awaits_bootstrap)
     recordings.append(await _record(run, "controlplane-before-bootstrap", SURVIVOR))
-    await wait_for_etcd("Failed")
+    await wait_for_etcd(lambda etcd: etcd.failure)
     recordings.append(await _record(run, "controlplane-bootstrap-recover-without-snapshot", SURVIVOR))
     written = await _write(run, recordings)
     async with _admin(run) as client:

@@ -125,7 +125,7 @@ async def test_missing_image_of_etcd_is_reported_before_the_bootstrap(new):
 
 
 async def test_node_that_cannot_join_shows_why(new):
-    with pytest.raises(NotReady, match=r"waiting to join etcd or to be bootstrapped: .*no endpoint responds"):
+    with pytest.raises(NotReady, match=r"waiting to join etcd or to be bootstrapped: error getting etcd member list"):
         await wait_for(new, ETCD)
 
 

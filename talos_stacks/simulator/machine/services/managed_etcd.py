@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.gen.resources_pb2 import EtcdPKIStatusSpec, Etcd
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.machine import pulls
 from talos_stacks.simulator.machine.context import BootContext, is_synchronized
-from talos_stacks.simulator.machine.etcd_client import EtcdError
+from talos_stacks.simulator.machine.etcd_client import EtcdError, EtcdUnreachableError
 from talos_stacks.simulator.machine.flags import flag_error
 from talos_stacks.simulator.machine.services.etcd import JOIN_INTERVAL, POLL, Etcd
 from talos_stacks.simulator.machine.services.etcd_spec import ServiceSpec, fingerprint
@@ -126,7 +126,10 @@ class ManagedEtcd(Etcd):
 
     async def _join_as_learner(self) -> dict[str, str]:
         self.membership = Membership(phase=Membership.JOINING, error=self.membership.error)
-        initial = await self._join()
+        try:
+            initial = await self._join()
+        except EtcdUnreachableError as error:
+            raise EtcdError("error getting etcd member list: context deadline exceeded") from error
         self.process.data.mkdir(parents=True, mode=0o700, exist_ok=True)
         self._marker.write_text(f"{self._learner:016x}\n")
         self.membership = Membership(phase=Membership.LEARNER, member_id=f"{self._learner:016x}")
