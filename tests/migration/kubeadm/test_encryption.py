@@ -22,6 +22,7 @@ from tests.migration.kubeadm.encrypted import (
     parse_entries,
     transcribed,
 )
+from tests.versions import TALOS
 
 OLD, NEW = "v1.13.9", "v1.14.9"
 RESOURCES = ("secrets", "configmaps", "events", "deployments.apps")
@@ -84,9 +85,9 @@ def test_steps_end_the_rejection_and_keep_everything_readable(text: str, talos: 
 
 
 @pytest.mark.parametrize("text", WITHOUT_KMS)
-def test_talos_1_14_takes_the_file_as_it_is(text: str) -> None:
+def test_default_talos_takes_the_file_as_it_is(text: str) -> None:
     (rejection,) = transcribed(parse_entries(text), OLD).unsupported
-    assert rejection.hint.startswith("pass `--talos v1.14.")
+    assert rejection.hint.startswith(f"pass `--talos {TALOS}`")
     result = transcribed(parse_entries(text), rejection.hint.split("`")[1].split()[1])
     assert not result.unsupported and "encryption: custom" in result.files["Pulumi.corp.yaml"]
 

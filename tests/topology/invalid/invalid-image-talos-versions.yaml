@@ -1,4 +1,4 @@
-# images.ahead.talos: v1.19.0 is not a supported Talos version (v1.10 to v1.14); use one of those, or upgrade talos-stacks for a newer Talos
+# images.ahead.talos: v1.19.0 is not a supported Talos version (v1.10 to v1.15); use one of those, or upgrade talos-stacks for a newer Talos
 # images.new.talos: v1.12.4 is older than versions.talos (v1.13.9); set versions.talos to v1.12.4, and set talos to v1.13.9 in the other images
 config:
   talos-stacks:cluster:

@@ -1,4 +1,4 @@
-# versions.talos: v1.9.5 is not a supported Talos version (v1.10 to v1.14); use one of those; upgrade a running cluster with talosctl first
+# versions.talos: v1.9.5 is not a supported Talos version (v1.10 to v1.15); use one of those; upgrade a running cluster with talosctl first
 config:
   talos-stacks:cluster:
     name: demo

@@ -1,8 +1,8 @@
-# versions.talos: v1.15.0 is untested: its etcd version is not checked, and not all of its changes are known; read its release notes (docs/how-to/upgrade.md#run-an-untested-version)
+# versions.talos: v1.16.0 is untested: its etcd version is not checked, and not all of its changes are known; read its release notes (docs/how-to/upgrade.md#run-an-untested-version)
 config:
   talos-stacks:cluster:
     name: demo
-    versions: {talos: v1.15.0, kubernetes: v1.36.2, contract: v1.14, allowUntested: true}
+    versions: {talos: v1.16.0, kubernetes: v1.36.2, contract: v1.15, allowUntested: true}
     secrets: {generate: true}
     allowSchedulingOnControlPlanes: true
     network: {nodes: 10.0.0.0/24, gateway: 10.0.0.1, interface: eth0}
