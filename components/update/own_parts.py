@@ -48,6 +48,8 @@ from ..runtime.registry import MANUAL, HeldMachine, HeldMachines, current_progra
 if TYPE_CHECKING:
     from ..rollout.located_nodes import MachineUpdates
 
+_REMOVAL_MANUAL = "docs/how-to/own-machines.md#remove-a-node"
+_KEEP_MANUAL = "docs/how-to/own-machines.md#keep-a-machine"
 _LABELS = frozenset(("annotation", "description", "labels", "metadata", "tags", "tagsAll"))
 """The inputs whose change stops no machine."""
 
@@ -94,7 +96,7 @@ def check_machines(
     errors: list[Finding | str] = []
     for name in sorted((deployed.own_machines & deployed.nodes.keys()) - {node.name for node in nodes}):
         message = f"{name} is missing, but is a node of this cluster, and Pulumi would delete its machine"
-        hint = f'restore its entry; to erase it, add `"retire": True` there and run `up` ({MANUAL}#remove-a-node)'
+        hint = f'restore its entry; to erase it, add `"retire": True` there and run `up` ({_REMOVAL_MANUAL})'
         errors.append(Finding.at(("nodes",), NOTHING, message, hint))
     for node in nodes:
         resource, path = given.machines.get(node.name), (*topology.place_of(node), "machine")
@@ -272,7 +274,8 @@ class MachineSteps:
         if not unnamed:
             return
         names = [node.name for node in replaced]
-        problem = f"a change would replace the machine of {name_list(unnamed)}, and erase its disks"
+        noun, pronoun = ("machine", "its") if len(unnamed) == 1 else ("machines", "their")
+        problem = f"a change would replace the {noun} of {name_list(unnamed)}, and erase {pronoun} disks"
         if self._created.isdisjoint(unnamed):
             problem = f"an unfinished update has created a new machine for {name_list(unnamed)}"
             hint = f"to finish it, which erases the old machine, run `talos-stacks replace {' '.join(names)}`"
@@ -281,7 +284,7 @@ class MachineSteps:
             hint = f"undo that change; to erase {name_list(names)}, run {commands} ({ERASURE_MANUAL})"
         else:
             hint = replacement_hint(self._topology, names)
-        self._rejections.reject([f"{problem}; {hint}", f"to keep a machine, see {MANUAL}#keep-a-machine"])
+        self._rejections.reject([f"{problem}; {hint}", f"to keep a machine, see {_KEEP_MANUAL}"])
 
     async def _before_update(self, node: Node, update: pulumi.ResourceHookArgs) -> None:
         if not self._is_running(node) or _changes_only_labels(update):

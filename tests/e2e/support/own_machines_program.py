@@ -42,12 +42,13 @@ def create_machine(name, settings):
         inputs["disk"] = Disk(name, settings["disk"], opts).id
     opts = pulumi.ResourceOptions(delete_before_replace=settings.get("deleteBeforeReplace"))
     if settings.get("pool"):
-        opts.parent = pulumi.ComponentResource("own:index:Pool", name)
+        opts.parent = pool
     if settings["linked"] and settings["options"]:
         opts = talos_stacks.machine_options(opts)
     return Machine(name, inputs, opts)
 
 
+pool = pulumi.ComponentResource("own:index:Pool", "pool")
 config = pulumi.Config("own")
 versions = config.require_object("versions")
 is_cloud = config.get_bool("cloud")
