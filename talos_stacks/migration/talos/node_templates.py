@@ -136,7 +136,8 @@ class NodeTemplate:
         return self._from_variables(values) or self._from_new_key(setting, path, values)
 
     def _is_secret(self, title: str, path: Path, value: str | int) -> bool:
-        is_unclear = isinstance(value, str) and not is_public_value(title, path, value)
+        names = [node.name for node in self._nodes]
+        is_unclear = isinstance(value, str) and not is_public_value(title, path, value, names)
         return self._known.is_at(path, value) or is_unclear or has_placeholder(str(value))
 
     def _variables(self) -> dict[str, list[Any]]:

@@ -5,6 +5,7 @@ The tables list only what is public, so a key that they lack costs readability a
 
 import json
 import re
+from collections.abc import Collection
 from contextlib import suppress
 
 from talos_stacks.core.limits import parse_nested
@@ -79,11 +80,14 @@ _UNREADABLE = re.compile(
 )
 
 
-def is_public_value(title: str, path: Path, text: str) -> bool:
-    """Return whether the text at a path of a machine config clearly has no secret."""
+def is_public_value(title: str, path: Path, text: str, names: Collection[str] = ()) -> bool:
+    """Return whether the text at a path of a machine config clearly has no secret.
+
+    ``names`` are public anyway, such as those of the nodes. As secrets, they would be masked in all output.
+    """
     if is_hidden(title, path, text):
         return False
-    if is_public(title, without_indexes(path)):
+    if text in names or is_public(title, without_indexes(path)):
         return True
     depth = max(index for index, part in enumerate(path) if isinstance(part, str))
     name = str(path[depth])

@@ -190,7 +190,8 @@ class _Import:
         private = {name: value for value, name in machine_secrets(self._bundle) if not name.endswith(".crt>")}
         self._known = KnownSecrets({**known_secrets, **private})
         self._cluster = stack_of(machines, self._bundle, self._known)
-        self._secrets = SecretCollector(self._known, self._cluster["name"], plaintext)
+        names = [machine.name for machine in machines]
+        self._secrets = SecretCollector(self._known, self._cluster["name"], plaintext, nodes=names)
         self._patches = PatchFiles(machines, project, self._bundle, self._secrets)
 
     def remove_earlier_patches(self, staying: Collection[str]) -> set[str]:

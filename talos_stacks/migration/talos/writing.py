@@ -144,12 +144,20 @@ def _notes(document: SourceDocument, field: Span) -> Iterator[str]:
 class SecretCollector:
     """Collects the values that must not be written to a file, and names each one."""
 
-    def __init__(self, known: KnownSecrets | None = None, cluster: str = "", plaintext: Collection[str] = ()) -> None:
+    def __init__(
+        self,
+        known: KnownSecrets | None = None,
+        cluster: str = "",
+        plaintext: Collection[str] = (),
+        nodes: Collection[str] = (),
+    ) -> None:
         """``cluster`` starts the names of the files that hold manifests and other long texts.
 
         ``plaintext`` has the names of the possible secrets that the user has declared public.
+        ``nodes`` has the names of the nodes.
         """
         self._plaintext = plaintext
+        self._names = {cluster, *nodes}
         self.values: dict[str, str] = {}
         self.known = known or KnownSecrets({})
         self.files = IncludedFiles(cluster)
@@ -189,7 +197,7 @@ class SecretCollector:
 
     def _may_be_secret(self, title: str, path: Path, text: str) -> bool:
         """A manifest gets here only if its secrets cannot be separated from the rest."""
-        is_public = not is_manifest(title, path) and is_public_value(title, path, text)
+        is_public = not is_manifest(title, path) and is_public_value(title, path, text, self._names)
         return not (is_public or self._is_declared_public(title, path, text))
 
     def _is_declared_public(self, title: str, path: Path, text: str) -> bool:

@@ -137,6 +137,13 @@ def test_ordinary_settings_stay_readable():
     assert encrypted_in(ORDINARY) == []
 
 
+def test_name_of_a_node_stays_readable_unless_it_is_a_password():
+    collector = SecretCollector(cluster="production", nodes=["worker-01"])
+    annotations = {"a": "worker-01", "b": "production", "password": "production"}
+    collector.extract(MAIN, (), {"machine": {"nodeAnnotations": annotations}})
+    assert list(collector.values) == ["nodeAnnotationsPassword"]
+
+
 def test_token_in_a_manifest_is_encrypted_under_the_name_of_a_setting_and_in_a_comment():
     text = f"kind: ConfigMap\nmetadata: {{name: a-7f8b9c6d5t}}\ndata: {{service: {TOKEN}, tag: 1a2b3c4}} # {TOKEN}\n"
     assert [span.value for span in find_secret_spans(text, KnownSecrets({}))] == [TOKEN, TOKEN]
