@@ -25,6 +25,7 @@ def check_changes(topology: Topology, state: Sequence[Resource]) -> Iterator[Fin
     kept = kept_vms(topology, deployed_vms(state))
     for node, vm in kept:
         yield from _check_import(topology, node, vm, index)
+        yield from _check_adopted_id(topology, node, vm, index)
     for check in (_check_ephemeral, devices.check_changes, _check_controller):
         for node, vm in kept:
             yield from check(topology, node, vm)
@@ -48,6 +49,15 @@ def _check_import(topology: Topology, node: ProxmoxNode, vm: DeployedVm, state: 
         message = f"is missing, but the import of {node.name} is unfinished, so its VM would lose {unlisted}"
         hint = "restore `adopt` and finish the import with `talos-stacks up`"
         yield Finding.at((*topology.place_of(node), "adopt"), NOTHING, message, hint)
+
+
+def _check_adopted_id(topology: Topology, node: ProxmoxNode, vm: DeployedVm, state: StateIndex) -> Iterator[Finding]:
+    """Reject importing a second VM for a node, which would replace the first. An unfinished import is protected."""
+    is_other_vm = node.adopt and node.desired_vm_id(vm.vm_id) != vm.vm_id
+    if is_other_vm and not (node.hold or state.machines[node.name].is_protected):
+        message = f"cannot be imported, because {node.name} already has VM {vm.vm_id}, which would be deleted"
+        hint = f"restore {vm.vm_id}; if that VM is gone, run `talos-stacks up --refresh`"
+        yield Finding.at((*topology.place_of(node), "vmId"), node.vm_id, message, hint)
 
 
 def _check_ephemeral(topology: Topology, node: ProxmoxNode, vm: DeployedVm) -> Iterator[Finding]:

@@ -28,6 +28,7 @@ def answers(monkeypatch):
 
 def bare_metal(**worker):
     topology = small_cluster("bare-metal") | {"allowSchedulingOnControlPlanes": False}
+    topology["endpoint"] = "https://k8s.example.net:6443"
     topology["nodes"][1] |= worker
     return topology
 
