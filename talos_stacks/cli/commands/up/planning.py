@@ -268,7 +268,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
 
 
 def _has_reset_control_plane(state: StateIndex) -> bool:
-    """`etcd restore` configures such a node without Pulumi. Unless a refresh sees that, the update erases it again."""
+    """`etcd restore` configures such a node without Pulumi. Unless a refresh sees that, the update stops."""
     deployed = DeployedState.of(state)
     return any(deployed.member_roles[name] == "controlplane" for name in deployed.reset_nodes)
 
