@@ -11,6 +11,7 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import ONE_TRY, QUICK_PROBE, Report, warn
+from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import ready_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload import casualties
@@ -42,20 +43,21 @@ async def find_obstacles(
     async def find(machine: NodeRef) -> list[Reference]:
         node = await nodes.node_at(api, machine.address, machine.name)
         found = await casualties.find_protected(api, await pods_to_evict(api, node.name), check) if node else []
-        return found if found and not await _needs_repair(api, client_pool, machine) else []
+        return found if found and await _needs_repair(api, client_pool, machine) is not True else []
 
     results = zip(drained, await gather_few(map(find, drained)), strict=True)
     return Obstacles({machine.name: found for machine, found in results if found})
 
 
-async def _needs_repair(api: Client, client_pool: ClientPool, machine: NodeRef) -> bool:
+async def _needs_repair(api: Client, client_pool: ClientPool, machine: NodeRef) -> bool | Unknown:
+    """Silence from Talos is no sign of damage while the Node is ready, because a kubeadm machine has no Talos API."""
     node = await nodes.node_at(api, machine.address, machine.name)
     if node is None or not node.ready:
         return True
     try:
         status = await (await client_pool.client(machine)).machine_status()
-    except TalosError:  # Its Node is ready, and a kubeadm machine has no Talos API.
-        return False
+    except TalosError as error:
+        return Unknown.from_error(error)
     return not (status.stage is Stage.RUNNING and status.ready)
 
 
@@ -71,7 +73,7 @@ async def require_drainable(
     """Raise OperationError if a pod or a VM would stop one of the drains.
 
     It only warns if one of these nodes, or of the other ``changing`` ones, is unhealthy: the rollout may be its repair.
-    The same goes for Kubernetes, so nothing is raised while that is down.
+    For the same reason, it only warns if Kubernetes does not answer.
     """
     if guard is None or not drained:
         return
@@ -82,8 +84,9 @@ async def require_drainable(
             if not obstacles:
                 return
             unhealthy = await gather_few(_needs_repair(api, client_pool, machine) for machine in {*drained, *changing})
-    except (NotReady, KubernetesError):
+    except (NotReady, KubernetesError) as error:
+        warn(report, f"each node is checked only before its own drain for pods that would not come back: {error}")
         return
-    if not any(unhealthy):
+    if not any(answer is True for answer in unhealthy):
         raise OperationError("\n".join(obstacles.describe("no node was drained, because these would not come back:")))
     warn(report, "\n".join(obstacles.describe(WILL_STOP)))

@@ -16,6 +16,7 @@ from tests.components.rollout.memory_stack import NEEDS_REBOOT
 from tests.components.rollout.memory_updates import NODES, Commit, Stack
 from tests.components.rollout.workload_updates import reboot
 from tests.lifecycle.node.outages import NEW_VERSION
+from tests.memory_cluster.errors import HttpError
 from tests.memory_cluster.operators import run_vm
 
 pytestmark = pytest.mark.slow
@@ -123,6 +124,17 @@ async def test_update_that_may_be_a_repair_only_warns(stack, damage):
     stack.start_update(NEEDS_REBOOT)
     await stack.rollout.check_drains()
     assert stack.has_warned("w2: pods that no controller recreates: default/debug")
+
+
+async def test_check_that_could_not_run_warns_and_leaves_the_pod_to_its_drain(stack):
+    memory = stack.deploy(workers=1)
+    memory.kubernetes.add_pod("debug", "w1", owner="")
+    memory.fail("list pods", HttpError(503), times=1)
+    stack.start_update(version=NEW_VERSION)
+    await stack.rollout.check_drains()
+    assert stack.has_warned("checked only before its own drain")
+    with pytest.raises(OperationError, match=r"w1 .*: was not drained"):
+        await stack.upgrade("w1")
 
 
 async def test_reboot_of_several_nodes_does_not_begin(stack):
