@@ -29,7 +29,7 @@ class Field:
 @cache
 def read_declarations(text: str) -> dict[str, str]:
     """Return the code of each top-level name, without comments and layout. A method is named ``Type.Method``."""
-    declarations = {}
+    declarations: dict[str, str] = {}
     for code in _DECLARATION.split(strip_comments(text))[1:]:
         keyword, _, rest = code.partition(" ")
         if keyword != "func" and rest.startswith("("):

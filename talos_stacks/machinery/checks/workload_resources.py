@@ -153,7 +153,7 @@ class _Kubelet:
 
     def cgroup_of(self, owner: str) -> str:
         """Return the cgroup of the reservation for "system" or "kube"."""
-        names = self.flags.get(f"{owner}-reserved-cgroup") or [self.config.get(f"{owner}ReservedCgroup")]
+        names = self.flags.get(f"{owner}-reserved-cgroup") or [self.config.get(f"{owner}ReservedCgroup", "")]
         return clean_path(f"/{names[-1]}")
 
     def reserves_memory(self, owner: str) -> bool:
