@@ -370,6 +370,8 @@ class DataDiskArgs:
     """The disk's cache mode. Defaults to the node's `diskCache`."""
     filesystem: Literal["xfs", "ext4", "none"] | None = None
     """The filesystem to format the disk with. Use none to leave it raw and unmounted, such as for Ceph."""
+    retire: bool | None = None
+    """Detach the disk, which stays in the VM as an unused disk with its data. Remove the entry after that update."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -935,7 +937,7 @@ class ProxmoxNodeArgs(_NodeArgs):
     host: str | None = None
     """The VM's Proxmox host. Defaults to `platform.host`. Changing it migrates the VM."""
     bios: Literal["ovmf", "seabios"] | None = None
-    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it replaces the VM."""
+    """The firmware: ovmf (UEFI) or seabios (legacy BIOS). Changing it needs `talos-stacks replace`."""
     cpu: str | None = None
     """The VM's CPU type. Defaults to `platform.cpu`."""
     scsi_controller: Literal["virtio-scsi-single", "virtio-scsi-pci"] | None = field(
@@ -1462,6 +1464,8 @@ class VolumeArgs:
     roles: Sequence[str] | None = None
     """The roles whose nodes get the volume. Each of those nodes must have the disk. Without this key, the volume is
     on the workers that have the disk, and on no control plane node."""
+    retire: bool | None = None
+    """Unmount the volume on all nodes. Its disks keep their data. Remove the entry after that update."""
 
 
 @dataclass(frozen=True, kw_only=True)

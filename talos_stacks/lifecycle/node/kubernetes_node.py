@@ -142,10 +142,10 @@ class MachineNode:
         """Raise OperationError if a drain would end a pod or a VM permanently, unless that is allowed."""
         task, check = self._task, self._task.health_checks.workloads
 
-        async def find(client: Client, name: str) -> list[Reference]:
+        async def find(client: Client, name: str) -> list[Reference] | None:
             return await casualties.find_protected(client, await pods_to_evict(client, name), check)
 
-        if check.guards_drain(task.drain_timeout) and (found := await self._call_by_name(find, [])):
+        if check.guards_drain(task.drain_timeout) and (found := await self._call_by_name(find, None)):
             raise OperationError(
                 f"{label(task.machine)}: was not drained, because it has {'; '.join(casualties.describe(found))};"
                 f" {casualties.describe_fix(found)}"

@@ -60,7 +60,7 @@ def _conflicts(patches: tuple[Patch, ...], release: Release) -> list[tuple[_Sett
 @lru_cache(maxsize=512)
 def _settings(patch: Patch, release: Release) -> dict[_Key, _Setting]:
     """Return the values with which a patch would override those of an earlier one."""
-    settings = {}
+    settings: dict[_Key, _Setting] = {}
     for part in parts_of(patch):
         document = part.document
         if document.is_mapping:
