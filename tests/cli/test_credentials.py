@@ -384,6 +384,7 @@ def destroying(scene, run, checkout, monkeypatch):
     """Run `destroy`, and return its errors and the Pulumi commands that would change something."""
     monkeypatch.setattr(destroy.backend, "decrypted_resources", lambda _: scene.resources)
     monkeypatch.setattr(destroy, "load_topology", lambda _: None)
+    monkeypatch.setattr(destroy.DestroySnapshot, "of", lambda *_: None)  # These machines run no etcd.
     monkeypatch.setattr(destroy.updates, "run", changes := Mock())
     return lambda *flags: (" ".join(run("destroy", "--stack", "lab", "--yes", *flags)[2].split()), changes.mock_calls)
 
