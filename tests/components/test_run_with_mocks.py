@@ -16,6 +16,7 @@ from tests.components.mocked import run_program
 from tests.components.offline import no_network  # noqa: F401 - an autouse fixture
 from tests.e2e.support.small import small_cluster
 from tests.topology.samples import staging
+from tests.versions import TALOS
 from tests.topology.stacks import cluster as read_cluster
 
 pytestmark = pytest.mark.slow
@@ -105,7 +106,7 @@ def test_guide_gives_each_node_its_own_machine(tmp_path):
 
     code = snippet("machine_options(", "own-machines")
     stack = run_with_mocks(lambda: exec(code, {"Server": Server}), folder=tmp_path)
-    assert "/v1.14.9/nocloud-amd64" in stack.resources["cloud:index:Server"]["cp-1"]["image"]
+    assert f"/{TALOS}/nocloud-amd64" in stack.resources["cloud:index:Server"]["cp-1"]["image"]
     membership = stack.resources["talos-lifecycle:index:Membership"]["cp-2"]
     assert membership["address"] == "10.40.0.12" and membership["machineUrn"].endswith("Server::cp-2")
 
