@@ -17,14 +17,17 @@ from tests.documents import document
 from tests.simulator.machine.devices import configure, get, restart, volume_status
 from tests.simulator.machine.lab import etcd, running, until
 from tests.simulator.machine.patches import SCHEMATIC, installer
-from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+
+TALOS, NEXT_TALOS_PATCH = "v1.14.9", "v1.14.10"
+"""The recorded version, whatever the default is, and one to upgrade it to."""
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def vm_lab(tmp_path_factory):
     async for lab in running(tmp_path_factory.mktemp("vm"), etcd()):
+        lab.use({"talos": TALOS, "kubernetes": "v1.36.8", "contract": "v1.14"})
         machine = await lab.in_maintenance("cp", 11, platform="nocloud", uefi=True, schematic=SCHEMATIC)
         await lab.apply(machine, lab.configuration("cp"))
         await lab.bootstrap(machine)
