@@ -25,7 +25,9 @@ from talos_stacks.state.own_program import lacks_cluster
 
 _ABOUT = """Erase a node's machine, including its local data, and give the node a new one with the same name and
 address. Like `up`, this shows the plan and asks for confirmation. All other pending changes are applied in the same
-update. Several nodes are replaced one at a time, or as many workers at once as `rollout.workersAtOnce` allows.
+update.
+
+Several nodes are replaced one at a time, or as many workers at once as `rollout.workersAtOnce` allows.
 
 The old machine leaves the cluster first: it is drained, leaves etcd if it is a control plane and the
 others keep quorum, and is reset. Its Kubernetes Node is deleted. A dead machine is removed through
