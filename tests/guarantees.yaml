@@ -1046,7 +1046,7 @@ Security:
   - text: Each Talos role has the documented rights.
     every_run:
       - contract/test_roles.py::test_role_table_matches_real_talos
-      - contract/test_roles.py::test_manifests_include_the_bootstrap_token
+      - contract/test_roles.py::test_manifests_show_the_bootstrap_token_only_up_to_talos_1_14
   - text: A removed group cannot log in.
     every_run:
       - lifecycle/talos_access/test_resource.py::test_removed_groups_lose_access_despite_manual_edits

@@ -37,7 +37,7 @@ from talos_stacks.state.update_records import FINISHED, TARGETS, BegunUpdate, Ta
 from tests.components.rollout.memory_program import run_program
 from tests.components.rollout.memory_stack import HEALTH_CHECKS, NEEDS_REBOOT
 from tests.lifecycle.node.outages import run
-from tests.lifecycle.workload.workloads import REBOOT, add_shop, new_gate
+from tests.lifecycle.workload.workloads import add_shop, damage
 from tests.memory_cluster.errors import HttpError
 from tests.memory_cluster.storage import Ceph
 from tests.state.replacement import entry
@@ -357,7 +357,7 @@ async def test_last_look_follows_the_deletions(stack):
     memory = stack.deploy(workers=2)
     add_shop(memory)
     with pytest.raises(pulumi.RunError, match=r"w1: .*shop.* had not come back"):
-        await repeat(stack, lambda: new_gate(memory).record(memory["w1"].ref, REBOOT))
+        await repeat(stack, lambda: damage(memory))
 
 
 async def test_list_that_cannot_be_read_fails_the_update_after_its_work(stack):
