@@ -150,6 +150,23 @@ def test_broken_link_is_reported_unless_it_is_hidden(link, code, project, run):
     assert result == code and (f"patches/{link}: is a broken symlink" in err) == bool(code)
 
 
+def test_nameserver_that_is_the_gateway_follows_it(project, run):
+    (project / "Pulumi.prod.yaml").write_text(
+        PROD.replace("interface:", "nameservers: [10.9.0.1, 9.9.9.9], interface:")
+    )
+    values = {
+        "network.nodes": "10.8.0.0/24",
+        "network.gateway": "10.8.0.1",
+        "network.vip": "10.8.0.10",
+        "controlplanes": "10.8.0.11",
+        "workers": "10.8.0.12",
+        "nodes[0].installDisk.serial": "S2",
+    }
+    assert run("new", "staging", "--from=prod", *(f"--set={key}={value}" for key, value in values.items()))[0] == 0
+    cluster = yaml.safe_load((project / "Pulumi.staging.yaml").read_text())["config"]["talos-stacks:cluster"]
+    assert cluster["network"]["nameservers"] == ["10.8.0.1", "9.9.9.9"]
+
+
 def test_prompts_lead_to_another_subnet(project, run, monkeypatch):
     (project / "Pulumi.prod.yaml").write_text(PROD)
     lines = ["prod", "staging", "10.8.0.10", "10.8.0.11", "S2", "10.8.0.12", "10.8.0.0/24", "10.8.0.1", *[""] * 4]

@@ -33,7 +33,9 @@ from talos_stacks.topology.stackfile.syntax import short_key
 from talos_stacks.topology.types import LABEL
 
 _NAME, _ENDPOINT = ("name",), ("endpoint",)
-_NETWORK = (("network", "nodes"), ("network", "gateway"), ("network", "nameservers"))
+_GATEWAY = ("network", "gateway")
+_NAMESERVERS = ("network", "nameservers")
+_NETWORK = (("network", "nodes"), _GATEWAY, _NAMESERVERS)
 """These may stay. They are asked for after an error, because the new addresses may be in another subnet."""
 _ROLE_LISTS = ("controlplanes", "workers")
 
@@ -207,6 +209,10 @@ class _Form:
             if address and self._has_default_vm_id(node) and vm_id not in self.answers:
                 with suppress(LookupError, TypeError):  # The validation reports an answer that broke `platform`.
                     copying.set_value(cluster, vm_id, default_vm_id(cluster, address).get("vmId"))
+        old, new = self.values.get(_GATEWAY), _parse(self.answers.get(_GATEWAY, "none"), "")
+        servers = self.values.get(_NAMESERVERS)
+        if new and isinstance(servers, list) and old in servers and _NAMESERVERS not in self.answers:
+            copying.set_value(cluster, _NAMESERVERS, [new if server == old else server for server in servers])
         return cluster
 
 
