@@ -40,6 +40,8 @@ from .change import StackChange
 
 _CONTRACT = ("versions", "contract")
 _MANUAL = "docs/reference/talos-changes.md"
+_WITH_OWN_RULE = frozenset({"cluster.secretboxEncryptionSecret"})
+"""The rule for encryption at rest rejects this upgrade, and gives the steps."""
 
 
 def untested_upgrades(change: StackChange) -> dict[Path, Version]:
@@ -102,7 +104,8 @@ def check_config_at_boot(change: StackChange) -> Iterator[Finding]:
         running, text = parse_tag(old.version), change.state.nodes[node.name].text
         if not text or running is None or running >= change.topology.talos_of(node):
             continue
-        if rejected := _rejected_settings(text, new.version, mode) - _rejected_settings(text, old.version, mode):
+        known = _rejected_settings(text, old.version, mode) | _WITH_OWN_RULE
+        if rejected := _rejected_settings(text, new.version, mode) - known:
             affected[new.version, join_names(sorted(rejected))].append(node)
     for (talos, settings), nodes in affected.items():
         message = f"would not boot on {node_list(nodes)}, because it rejects {settings} in the deployed config"

@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from tests.advice.reading import named_in
 from tests.machineconfig.stacks import IN_FIELDS, raw, write
 from tests.projects import old_project
-from tests.versions import DEFAULT
+from tests.versions import CONTRACT_1_14, DEFAULT
 
 pytestmark = pytest.mark.slow
 
@@ -144,6 +144,7 @@ def test_manifests_apply_again_without_the_file_that_disables_them(root):
 
 @pytest.mark.parametrize(("source", "changes"), [(ENCRYPTION, ENCRYPTED), ("manifests/argocd/redis.yaml.j2", ARGOCD)])
 def test_only_copy_of_a_patch_is_renamed_and_not_deleted(tmp_path, source, changes):
+    changes = {**changes, "versions": CONTRACT_1_14}
     root = old_project(tmp_path) / "patches"
     (root / source).unlink(missing_ok=True)
     write(root, {f"{source}.disabled": built_in_patches()[source].read_text()})

@@ -91,7 +91,7 @@ SCENARIOS = {
         "manual  # data",
         "preview --plans .",
         "up --plans . --yes",
-        "destroy --stack lab --yes",
+        "destroy --stack lab --yes  # fails",
     ],
     "running": [
         "kubeconfig",

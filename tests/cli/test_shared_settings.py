@@ -9,7 +9,6 @@ from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.editing import set_cluster_value
 from talos_stacks.simulator.lab.history import digest_inputs
 from tests.advice.reading import named_in
-from tests.cli.raise_contract.support import UNAVOIDABLE
 from tests.cli.support import Run
 from tests.pipelines.gitlab import clone
 from tests.projects import share_settings
@@ -49,7 +48,7 @@ def test_diff_reads_the_shared_file_of_the_revision(run: Run, checkout: Path, sh
 def test_raise_changes_only_its_own_stack(run: Run, checkout: Path, shared: Path) -> None:
     edit(shared, f"contract: {CONTRACT}", f"contract: {PREVIOUS_CONTRACT}")
     before = shared.read_bytes()
-    code, out, err = run("raise-contract", "--yes", *UNAVOIDABLE)
+    code, out, err = run("raise-contract", "--yes")
     assert code == 0, out + err
     stack = read("lab", checkout)
     assert stack.cluster["versions"]["contract"] == CONTRACT and shared.read_bytes() == before

@@ -6,7 +6,7 @@ A test fails for a key that no row names.
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 
-from talos_stacks.clients.talos import Client, NotReady, TalosError, hardware
+from talos_stacks.clients.talos import Client, Code, NotReady, TalosError, hardware
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.hardware import read_security_state
 from talos_stacks.lifecycle.health.manifest_status import manifest_faults
@@ -134,8 +134,15 @@ async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]
 
 
 async def probe_manifests(running: RunningNode) -> AsyncIterator[Fault]:
-    """Require a control plane to have loaded and applied its manifests."""
-    for unmet in await manifest_faults(running.client) if running.node.is_controlplane else ():
+    """Require a control plane to have loaded and applied its manifests, as far as the role may read them."""
+    try:
+        faults = await manifest_faults(running.client) if running.node.is_controlplane else []
+    except TalosError as error:
+        # From 1.15, Talos withholds the manifests from the roles from which it withholds the config.
+        if error.code is Code.PERMISSION_DENIED and not running.config.documents:
+            return
+        raise
+    for unmet in faults:
         yield Fault("manifests", unmet.seen, unmet.hint, unmet.seen)
 
 

@@ -14,7 +14,7 @@ from talos_stacks.state import StateResource
 from talos_stacks.topology import load
 from tests.components.changes.forms import FORMS, cluster
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, notes, read_state, warnings
-from tests.versions import CONTRACT_1_12
+from tests.versions import CONTRACT, CONTRACT_1_12
 
 pytestmark = pytest.mark.slow
 
@@ -159,8 +159,8 @@ def test_url_that_moves_to_a_document_as_in_a_contract_raise_needs_no_waiver(pla
     new = plan(
         NONE, patch=f"apiVersion: v1alpha1\nkind: KubeExternalManifestConfig\nname: a\nurl: {url}", form="raised"
     )
-    assert errors(change(old, new, contract="v1.14")) == []
-    assert errors(change(plan(form="fields"), plan(form="raised"), contract="v1.14")) == []
+    assert errors(change(old, new, contract=CONTRACT)) == []
+    assert errors(change(plan(form="fields"), plan(form="raised"), contract=CONTRACT)) == []
 
 
 @pytest.mark.parametrize(
