@@ -104,10 +104,12 @@ class Site:
     def keep_etcd_busy_during_the_reboot(self, monkeypatch):
         """Start a rebooted member only after it has missed more writes than the leader keeps."""
         start = EtcdProcess.start
+        first_boot = self.lab.named("cp3").session
         self.lab.named("cp1").session.spawn(keep_writing(member(self.lab, "cp1")))
 
         async def start_late(process, *arguments):
-            await outrun_absent_member(member(self.lab, "cp1"))
+            if self.lab.named("cp3").session is not first_boot:  # Talos 1.15 also restarts etcd for a new address.
+                await outrun_absent_member(member(self.lab, "cp1"))
             await start(process, *arguments)
 
         monkeypatch.setattr(EtcdProcess, "start", start_late)

@@ -1,6 +1,7 @@
 """One table of faults, run against every path that writes a config or takes a node down."""
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from itertools import groupby
@@ -139,6 +140,9 @@ async def cluster(deployed, monkeypatch):
     monkeypatch.setattr("talos_stacks.lifecycle.rollout.effects.RETRY_SECONDS", 0)
     monkeypatch.setattr("talos_stacks.lifecycle.rollout.scheduler.HEAD_START", 0)  # No other node asks for a slot.
     monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 6)
+    # A growth has gates only where it needs a reboot.
+    monkeypatch.setattr("talos_stacks.components.rollout.context.grows_volumes_live", lambda _: False)
+    monkeypatch.setattr("talos_stacks.simulator.machine.releases.LIVE_GROWTH", math.inf)
     monkeypatch.delenv(SKIP, raising=False)
     await deployed.reset()
     return deployed

@@ -12,11 +12,11 @@ from talos_stacks.machineconfig import make_plan
 from talos_stacks.state import StateIndex
 from tests.components.changes.support import PLATFORM, ROOT, deployed_resources, errors, notes, read_state, warnings
 from tests.e2e.support.small import small_cluster
-from tests.versions import CONTRACT_1_13, DEFAULT
+from tests.versions import CONTRACT_1_13, CONTRACT_1_14
 
 pytestmark = pytest.mark.slow
 
-OLD, NEW = CONTRACT_1_13, CONTRACT_1_13 | {"talos": DEFAULT["talos"]}
+OLD, NEW = CONTRACT_1_13, CONTRACT_1_13 | {"talos": CONTRACT_1_14["talos"]}
 NODES = CONTROL_PLANE, WORKER = ["small-controlplane", "small-worker"]
 CLOUDFLARE = ["time.cloudflare.com"]
 TIME_SERVERS = ("machine", "time", "servers")
@@ -70,7 +70,7 @@ async def test_upgrade_keeps_plain_ntp_and_no_search_domains_from_then_on(update
     assert changed_nodes(later) == notes(later) == []
     grown = await update(later, plan_of(NEW, has_third_node=True))
     assert setting(grown, *TIME_SERVERS)["added"] == CLOUDFLARE
-    raised = await update(later, plan_of(DEFAULT))
+    raised = await update(later, plan_of(CONTRACT_1_14))
     assert next_record(raised).kept == next_record(upgrade).kept
 
 

@@ -19,3 +19,17 @@ Talos does not run the controller in a container: [OOMConfig, PCIDriverRebindCon
 It would change the kernel or a device of the host: [WatchdogTimerConfig, ZswapConfig]
 It conflicts with the node's HostnameConfig: [machine.features.stableHostname]
 Talos accepts only one value: [persist, version]
+Talos 1.15 has added them, or lets a part of them change without a reboot; they follow its source:
+  - ContentLibraryConfig
+  - CPUScalingConfig
+  - DiskSMARTConfig
+  - InlineDataVolumeConfig
+  - machine.features.trustdCheckExtKeyUsage
+  - MacVLANConfig
+  - NetworkLinkIngressConfig
+  - SecurityProfileConfig
+  - StaticEndpointsConfig
+  - StoragePoolConfig
+  - VirtualMachineProfileConfig
+  - VXLANConfig
+  - WorkloadResourceConfig
