@@ -16,8 +16,8 @@ from tests.components.mocked import run_program
 from tests.components.offline import no_network  # noqa: F401 - an autouse fixture
 from tests.e2e.support.small import small_cluster
 from tests.topology.samples import staging
-from tests.versions import TALOS
 from tests.topology.stacks import cluster as read_cluster
+from tests.versions import TALOS
 
 pytestmark = pytest.mark.slow
 

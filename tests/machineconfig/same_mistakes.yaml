@@ -34,6 +34,9 @@ free-list-repeats:
   - fields: "machine: {kubelet: {extraConfig: {clusterDNS: [10.96.0.10, 10.96.0.10]}}}"
 talos-refuses:
   - fields: "machine: {nodeLabels: {a/b/c: d}}"
+ipvs-modules:
+  - fields: "cluster: {proxy: {mode: ipvs}}"
+    keys: {network__cni: flannel, network__kubeProxy: true}
 
 # Links
 interface-name:

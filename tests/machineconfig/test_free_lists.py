@@ -15,7 +15,9 @@ WHOLE = SECURITY % "kind: PodSecurityConfiguration, exemptions: {namespaces: [ku
 TAINT = one_line("KubeletConfig", "config: {registerWithTaints: [{key: gpu, effect: %s}]}")
 PROFILE = one_line("KubeSchedulerConfig", "config: {profiles: [{schedulerName: %s}]}")
 WEBHOOK = one_line(
-    "KubeAuthorizerConfig", "name: a, type: Webhook, webhook: {matchConditions: [{expression: a}, {expression: %s}]}"
+    "KubeAuthorizerConfig",
+    "name: a, type: Webhook, webhook: {connectionInfo: {type: InClusterConfig},"
+    " matchConditions: [{expression: a}, {expression: %s}]}",
 )
 PROVIDER = one_line("KubeCredentialProviderConfig", "configuration: {providers: [{name: %s, args: [a, a]}]}")
 

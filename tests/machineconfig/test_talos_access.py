@@ -17,7 +17,7 @@ from tests.machineconfig.single_sign_on import OIDC, SSO
 from tests.machineconfig.stacks import IN_FIELDS, OLD, raw, stack, write
 from tests.projects import old_project
 from tests.topology.stacks import valid
-from tests.versions import DEFAULT
+from tests.versions import CONTRACT_1_14, DEFAULT
 
 pytestmark = pytest.mark.slow
 
@@ -142,7 +142,8 @@ def test_admin_role_needs_a_waiver_as_its_opt_in(root: Path) -> None:
 
 def test_patches_of_an_earlier_release_need_no_update(tmp_path: Path) -> None:
     project = old_project(tmp_path)
-    assert API_ACCESS.values(config_of(project / "patches", **SSO))["allowedRoles"] == ["os:operator", "os:reader"]
+    config = config_of(project / "patches", versions=CONTRACT_1_14, **SSO)
+    assert API_ACCESS.values(config)["allowedRoles"] == ["os:operator", "os:reader"]
 
 
 @pytest.mark.parametrize(

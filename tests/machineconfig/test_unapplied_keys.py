@@ -21,7 +21,7 @@ from tests.components.every_key import keys, stack
 from tests.machineconfig.queries import document, one_line
 from tests.machineconfig.stacks import DUAL, IN_FIELDS, raw, write
 from tests.projects import old_project
-from tests.versions import CONTRACT, CONTRACT_1_13, DEFAULT
+from tests.versions import CONTRACT, CONTRACT_1_13, CONTRACT_1_14, DEFAULT
 
 pytestmark = pytest.mark.slow
 
@@ -186,7 +186,7 @@ def test_override_that_loses_a_key_is_named(text: str, root: Path) -> None:
 def test_missing_copy_in_an_old_project_is_named(tmp_path: Path) -> None:
     root = old_project(tmp_path) / "patches"
     (root / ENCRYPTION).unlink()
-    (error,) = errors(root, ENCRYPTED)
+    (error,) = errors(root, ENCRYPTED | {"versions": CONTRACT_1_14})
     assert error.location.file == f"patches/{ENCRYPTION}" and "this patch is missing" in error.message
 
 

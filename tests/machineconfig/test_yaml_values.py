@@ -12,7 +12,7 @@ from talos_stacks.machineconfig.final_config import generate_args
 from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import ConfigError, generate_configuration, parse_configuration
 from tests.machineconfig.stacks import rendered, stack
-from tests.versions import CONTRACT_1_13
+from tests.versions import CONTRACT_1_13, CONTRACT_1_14, CONTRACT_1_15
 
 pytestmark = pytest.mark.slow
 
@@ -43,12 +43,16 @@ def test_unquoted_word_in_a_string_field_is_preserved(word: str) -> None:
 
 
 @pytest.mark.parametrize("date", DATES)
-def test_unquoted_date_in_a_string_field_is_rejected_from_contract_1_14(date: str) -> None:
-    text, old = f"machine:\n  nodeLabels:\n    x: {date}\n", stack(versions=CONTRACT_1_13)
+def test_unquoted_date_in_a_string_field_is_rejected_only_by_talos_1_14(date: str) -> None:
+    patches = [Patch("node/w1/70-x.yaml", f"machine:\n  nodeLabels:\n    x: {date}\n")]
+
+    def generate(versions: dict[str, str]) -> str:
+        topology = stack(versions=versions)
+        return generate_configuration(generate_args(topology, topology.node("w1"), patches, placeholder_bundle()))
+
     with pytest.raises(ConfigError, match="quote the date"):
-        configuration(text)
-    args = generate_args(old, old.node("w1"), [Patch("node/w1/70-x.yaml", text)], placeholder_bundle())
-    assert label(generate_configuration(args)) == date
+        generate(CONTRACT_1_14)
+    assert label(generate(CONTRACT_1_13)) == label(generate(CONTRACT_1_15)) == date
 
 
 @pytest.mark.parametrize("word", WORDS)

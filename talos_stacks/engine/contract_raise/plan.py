@@ -96,6 +96,8 @@ def target_contract(stack: StackFile, wanted: str | None) -> Contract:
             f"--to {wanted}: {stack.name} has contract {old}, which rises one step at a time; use {following}"
         )
     if contract > talos.contract:
+        if wanted is None and plan_raise(stack, old, ()).edits:  # An interrupted raise has left files to write.
+            return old
         raise CliError(
             f"{stack.name} has contract {old}, the newest that Talos {talos} supports; for {contract}, first change"
             f" versions.talos and run `talos-stacks up --stack {stack.name}`"

@@ -237,6 +237,8 @@ async def _etcd_healthy(client_pool: ClientPool, machine: Addressable) -> Unmet 
     if unmet and service and service.state != "Running" and service.has_crashed:
         error = await kubelet.last_error(client, service.id)
         return replace(unmet, seen=f"{unmet.seen}; its last error: {error}") if error else unmet
+    if unmet and service and "not supported for learner" in service.message:  # From 1.15, such a node has booted.
+        return replace(unmet, seen=f"{unmet.seen}, so the etcd member is still a learner")
     return unmet
 
 

@@ -103,8 +103,8 @@ async def test_installer_that_talos_deletes_is_pulled_again(
 ) -> None:
     upgrade = TalosUpgrade(cluster, "w1")
 
-    async def after_an_hour(node: MachineNode, *arguments: object) -> None:
-        await step(node, *arguments)
+    async def after_an_hour(node: MachineNode, *arguments: object, **options: object) -> None:
+        await step(node, *arguments, **options)
         monkeypatch.undo()
         collect_images(upgrade.machine)
 

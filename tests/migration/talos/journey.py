@@ -12,13 +12,14 @@ from talos_stacks.cli.commands.raise_contract import report_text
 from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
 from talos_stacks.engine.stack_file import read
 from talos_stacks.machinery.releases.versions import Version, parse_tag
-from tests.versions import CONTRACT, CONTRACT_1_12, CONTRACT_1_13, NEXT_TALOS_PATCH, TALOS
+from tests.versions import CONTRACT, CONTRACT_1_12, CONTRACT_1_13, CONTRACT_1_14, NEXT_TALOS_PATCH, TALOS
 
 RELEASES = {
     "v1.10": "v1.10.9",
     "v1.11": "v1.11.6",
     "v1.12": CONTRACT_1_12["talos"],
     "v1.13": CONTRACT_1_13["talos"],
+    "v1.14": CONTRACT_1_14["talos"],
     CONTRACT: TALOS,
 }
 """A release of each Talos minor version."""

@@ -1,5 +1,6 @@
 """The steps of an imported stack without a lab. The change rules judge each one against the previous step's state."""
 
+import json
 import shutil
 from ipaddress import IPv4Address
 from pathlib import Path
@@ -71,6 +72,12 @@ class OfflineJourney:
 
     def upgrade(self, talos: str) -> None:
         """Upgrade Talos, which changes only the tag of each installer."""
+        if talos.startswith("v1.15.") and any("mode: ipvs" in text for text in self.configs.values()):
+            modules = [{"name": name} for name in ("ip_vs", "ip_vs_rr", "xt_ipvs")]
+            (self.project / "patches/all/80-ipvs.yaml").write_text(
+                json.dumps({"machine": {"kernel": {"modules": modules}}})
+            )
+            self._update()
         with editing(self.file) as cluster:
             previous, cluster["versions"]["talos"] = cluster["versions"]["talos"], talos
         old, new = map(_decoded, self._update())
@@ -110,7 +117,8 @@ class OfflineJourney:
         """Check the files, and the change from the previous step. Return the old and the new configs."""
         plan, old = prepare(read(STACK, self.project)).plan, self.configs
         change = StackChange(read_state(deployed_resources(self.plan)), plan, PLATFORM)
-        assert [*errors(change), *check_static_address(change)] == []
+        found = [*errors(change), *check_static_address(change)]
+        assert found == [], found
         self.plan, self.configs = plan, _render(plan, self.bundle, self.secrets)
         return old, self.configs
 

@@ -80,7 +80,7 @@ def test_cluster_that_already_runs_the_next_talos_is_allowed_to(tmp_path: Path) 
 
 
 def test_schematic_keeps_its_contents_order_and_id(tmp_path: Path) -> None:
-    customization = {"meta": [{"key": 12, "value": "rack7"}], "bootloader": "sd-boot"}
+    customization = {"bootloader": "sd-boot"}
     extensions = ["siderolabs/zfs", "siderolabs/i915-ucode"]
     overlay = {"image": "siderolabs/sbc-raspberrypi", "name": "rpi_generic"}
     schematic = {
@@ -208,7 +208,7 @@ def test_wide_kubelet_subnets_do_not_become_the_node_network(subnets: str, tmp_p
 def test_values_that_a_stack_file_rejects_stay_in_patches(tmp_path: Path) -> None:
     patches = (
         document("ResolverConfig", nameservers=[{"address": "10.96.0.10"}]),
-        document("TimeSyncConfig", ntp={"servers": ["/dev/ptp0"]}),
+        document("TimeSyncConfig", ntp={"servers": ["time.example.net:1123"]}),
         document("KubeClusterConfig", endpoint="https://10.1.0.11:6443"),
     )
     imported = import_example(ExampleCluster(all=patches), tmp_path)
@@ -247,7 +247,7 @@ def in_talos_114(*, old_secrets: bool, disk: str = 'disk.serial == "S1"') -> dic
         + f"image: mirror.example.net/kubelet:{KUBERNETES}\nextraArgs: {{max-pods: '99'}}",
     )
     server = DOCUMENT.format("KubeAPIServerConfig") + "extraArgs: {profiling: 'true'}"
-    example = replace(IN_DOCUMENTS, all=patches, controlplane=(VIP_DOCUMENT, server))
+    example = replace(IN_DOCUMENTS, contract="v1.14", all=patches, controlplane=(VIP_DOCUMENT, server))
     older, texts = configurations(OlderCluster()), {}
     for name, text in configurations(example).items():
         main, *documents = yaml.safe_load_all(text)
