@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.config_trial import wait_for_configs
 from talos_stacks.lifecycle.rollout.health import HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.scheduler import RolloutScheduler
-from talos_stacks.lifecycle.workload.record import LABELS, TAINTS
+from talos_stacks.lifecycle.workload.spec import LABELS, TAINTS
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.value_changes import edited_paths

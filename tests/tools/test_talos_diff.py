@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
-from tests.machinery.releases.test_talos_releases import HAND_WRITTEN_TABLES
+from tests.machinery.releases.tables import HAND_WRITTEN_TABLES
 from tools.talos_diff.__main__ import main
 from tools.talos_diff.copied import COPIED
 from tools.talos_diff.usage import Usage

@@ -47,8 +47,8 @@ from talos_stacks.lifecycle.workload import casualties, copy_record, store
 from talos_stacks.lifecycle.workload.longhorn import ErasedDiskWatch, find_last_replicas, moves_replicas_on_cordon
 from talos_stacks.lifecycle.workload.presets import find_checks
 from talos_stacks.lifecycle.workload.probe import Scope, WorkloadProbe
-from talos_stacks.lifecycle.workload.record import LABELS, TAINTS, RecoveryRecord
-from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, SKIP, Check, is_skipped
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
+from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, LABELS, SKIP, TAINTS, Check, is_skipped
 from talos_stacks.state.report import ProgramReport, send
 
 T = TypeVar("T")

@@ -13,8 +13,6 @@ from talos_stacks.lifecycle.workload.baseline import Baseline
 
 _MAX_BYTES = 24_000
 """The records of all nodes share one ConfigMap."""
-LABELS, TAINTS = "machine.nodeLabels", "machine.nodeTaints"
-"""For these settings, a record also has each changed key, as in machine.nodeLabels.pool."""
 UNPLANNED = "other"
 """The kind of a step that nothing reverts, such as a plain reboot."""
 EARLIER = "earlier"

@@ -5,6 +5,8 @@ import os
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 
+LABELS, TAINTS = "machine.nodeLabels", "machine.nodeTaints"
+"""For these settings, a record also has each changed key, as in machine.nodeLabels.pool."""
 SKIP = "TALOS_STACKS_SKIP_HEALTH_CHECKS"
 """The environment variable that skips all checks if it is 1."""
 GUIDE = "docs/how-to/health-checks.md#skip-the-checks-once"

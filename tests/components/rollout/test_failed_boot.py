@@ -5,7 +5,7 @@ import pytest
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health import installation
 from talos_stacks.lifecycle.health.polling import QUICK_PROBE
-from tests.components.rollout.test_inspection_gates import Update, boot
+from tests.components.rollout.inspection import Update, boot
 from tests.simulator.machine.devices import configure, restart, volume, volume_status
 from tests.simulator.machine.lab import until
 from tests.simulator.machine.patches import install_on

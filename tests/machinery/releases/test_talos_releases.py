@@ -23,30 +23,10 @@ from talos_stacks.machinery.releases.compatibility import (
 from talos_stacks.machinery.releases.talos_features import Since
 from talos_stacks.machinery.releases.versions import Contract, ImageRef, Version
 from talos_stacks.simulator.image_factory.images import served_minor_version
+from tests.machinery.releases.tables import DIGEST, HAND_WRITTEN_TABLES, OWNERS, TALOS_MINORS
 
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "talos_stacks"
-HAND_WRITTEN_TABLES = (
-    "machinery/releases/talos_features.py",
-    "machineconfig/impact.py",
-    "machineconfig/version_changes/table.py",
-    "machinery/arguments.py",
-    "machinery/moved_fields.py",
-    "simulator/machine/releases.py",
-    "topology/images.py",
-)
-OWNERS = (
-    "talos_stacks/machinery/releases/compatibility.py",
-    "talos_stacks/machinery/releases/talos_features.py",
-    "talos_stacks/machineconfig/version_changes/table.py",
-    "talos_stacks/simulator/machine/releases.py",
-    "talos_stacks/simulator/image_factory/images.py",
-    "talos_stacks/simulator/fake_providers/",  # They describe a provider plugin, and the library that it embeds.
-    "talos_stacks/simulator/tools/",  # They pin the versions of other programs.
-)
-TALOS_MINORS = range(6, NEWEST_TALOS.minor + 3)
-"""The numbers that mean Talos in a version 1.x. Those of Kubernetes are higher."""
-DIGEST = f"sha256:{'a' * 64}"
 
 
 def is_talos_minor(node: ast.AST) -> bool:

@@ -10,7 +10,7 @@ from talos_stacks.machinery import parse_configuration
 from tests.documents import document
 from tests.migration.talos.clusters import PLAIN, ExampleCluster, OlderCluster, configurations
 from tests.migration.talos.imported import import_example
-from tests.migration.talos.test_raise import raise_fully
+from tests.migration.talos.raising import raise_fully
 from tests.projects import read_files
 
 pytestmark = pytest.mark.slow

@@ -8,18 +8,15 @@ from pathlib import Path
 import pytest
 
 from talos_stacks.cli.commands.raise_contract import report_text
-from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
-from talos_stacks.engine.stack_file import read
-from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.contracts.file_edits import write
 from talos_stacks.machineconfig.contracts.meaning import find_differences, meaning
 from talos_stacks.machineconfig.diff import normalize_configs
-from talos_stacks.machinery import Configuration
 from talos_stacks.migration.talos import SourcePatch
 from talos_stacks.migration.talos.rederive import derivable_files
 from tests.migration.talos.clusters import MANIFEST, NAME, PLAIN, STATIC, OlderCluster
 from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs
-from tests.migration.talos.imported import Imported, import_example
+from tests.migration.talos.imported import import_example
+from tests.migration.talos.raising import next_plan, raise_fully
 from tests.oracle.library import query_library
 from tests.projects import read_files
 
@@ -28,24 +25,6 @@ pytestmark = pytest.mark.slow
 CI_SEEDS = (*range(8), 11, 38)
 CLUSTER = OlderCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1")
 PODS = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
-
-
-def next_plan(project: Path) -> RaisePlan:
-    (project / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
-    stack = read("prod", project)
-    return plan_raise(stack, target_contract(stack, None), ())
-
-
-def raise_fully(imported: Imported, target: str = "v1.14") -> dict[str, Configuration]:
-    """Raise a stack, accepting only new defaults. Return its checked configs, with the real secrets."""
-    project, contract = imported.patches.parent, None
-    while str(contract) != target:
-        step = next_plan(project)
-        assert not step.problems, report_text(step)
-        write(project, step.edits)
-        contract = step.contract
-    plan = make_plan(read("prod", project).cluster, patches=imported.patches)
-    return {node.name: imported.config(plan, node.name) for node in plan.topology.nodes}
 
 
 @pytest.mark.parametrize(

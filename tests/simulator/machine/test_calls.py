@@ -167,7 +167,7 @@ async def test_clock_skew_invalidates_the_server_certificate(lab: Lab) -> None:
     await until(lambda: machine.session and machine.session.cri, "the boot")
     await until(not_trusted, "the certificate to be rejected")
     await until(
-        lambda: machine.session and machine.session.etcd and machine.session.etcd.message == "Waiting for time sync",
+        lambda: machine.session and machine.session.etcd and machine.session.etcd.not_ready,
         "etcd to wait for time sync",
     )
     lab.faults.clear("a", "clock-skew")

@@ -56,7 +56,7 @@ async def test_failed_volume_holds_up_later_ones_and_is_retried(lab: Lab) -> Non
     assert statuses["u-z"] == {"phase": "failed", "errorMessage": "no disks matched selector for volume"}
 
 
-async def test_hot_plugged_disk_takes_a_volume_that_grows_at_the_next_boot(lab: Lab) -> None:
+async def test_hot_plugged_disk_takes_a_volume_that_grows_with_it(lab: Lab) -> None:
     machine = await lab.in_maintenance("a", 11, platform="nocloud", disks=[{}, {"name": "/dev/sdb", "serial": "old"}])
     provisioning = {"diskSelector": {"match": DATA}, "minSize": "1GiB", "grow": True}
     await configure(lab, machine, document("UserVolumeConfig", name="x", provisioning=provisioning))
@@ -65,6 +65,4 @@ async def test_hot_plugged_disk_takes_a_volume_that_grows_at_the_next_boot(lab: 
     await until(lambda: machine.session.volumes.statuses["u-x"].phase == Status.READY, "the volume")
     machine.set_disks([Disk(), Disk("/dev/sdb", 20 * GIB, serial="D")])
     assert [disk.name for disk in machine.hardware.disks] == ["/dev/sda", "/dev/sdc"]
-    assert round((await volume_status(machine, "u-x")).size / GIB) == 10
-    await restart(lab, machine)
     assert round((await volume_status(machine, "u-x")).size / GIB) == 20
