@@ -107,3 +107,8 @@
       {apiVersion: v1alpha1, kind: SeccompProfileConfig, name: a, profile: {x: {1: a}}}
   like: 'profile: .*\{1: a\}'
   reason: Talos crashes when it patches a config with a numeric key in a seccomp profile, although it can read one
+- patches:
+    - |
+      machine: {udev: {rules: [!!null]}}
+  like: '!![a-z]+[\]},]'
+  reason: Talos 1.15 lets a bracket or a comma end a tag; we require a space after it
