@@ -21,7 +21,7 @@ class Removal:
         self.messages: list[str] = []
         self.since = len(lab.journal.entries)
         fields: dict[str, Any] = {
-            "timeout": 40.0,
+            "timeout": 90.0,  # The simulator waits up to 60 s for etcd to answer the removal of a member.
             "drain_timeout": 5.0,
             "go_on_undrained": False,
             "labels": ("STATE", "EPHEMERAL"),
