@@ -4,9 +4,8 @@ From 1.29 on, kubeadm issues that certificate for a group of its own, and `kubea
 binding is in no machine config here either, so that deleting it revokes admin.conf permanently.
 """
 
-from http import HTTPStatus
-
-from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes.client import unless_conflict
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.manifests.run import retry_with_api
@@ -28,11 +27,8 @@ async def bind_kubeadm_admins(topology: Topology, credentials: Credentials, wait
     """Create the binding, unless the stack's own manifests have one of its name. Raises NotReady, OperationError."""
 
     async def create(api: Client) -> None:
-        try:
+        with unless_conflict():
             await api.post(f"/apis/{_RBAC}/v1/clusterrolebindings", _BINDING)
-        except KubernetesError as error:
-            if error.status != HTTPStatus.CONFLICT:
-                raise
 
     control_planes = [NodeRef.of(node) for node in topology.controlplanes]
     async with wait_options.client_pool(credentials) as client_pool:

@@ -3,7 +3,7 @@
 import re
 import ssl
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any, Self
@@ -88,13 +88,22 @@ class KubernetesError(Exception):
 
 
 @contextmanager
-def unless_not_found() -> Iterator[None]:
-    """Suppress a 404 error inside the block."""
+def _suppress_status(status: HTTPStatus) -> Iterator[None]:
     try:
         yield
     except KubernetesError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
+        if error.status != status:
             raise
+
+
+def unless_not_found() -> AbstractContextManager[None]:
+    """Suppress a 404 error inside the block."""
+    return _suppress_status(HTTPStatus.NOT_FOUND)
+
+
+def unless_conflict() -> AbstractContextManager[None]:
+    """Suppress a 409 error inside the block."""
+    return _suppress_status(HTTPStatus.CONFLICT)
 
 
 class Client(JsonClient):

@@ -1,11 +1,10 @@
 """Read and change ConfigMaps, including those with the configuration of a kubeadm cluster."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
+from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_conflict, unless_not_found
 
 _PATH = "/api/v1/namespaces/kube-system/configmaps"
 _MAX_CONFLICTS = 100
@@ -31,7 +30,7 @@ async def merge_data(client: Client, name: str, data: Mapping[str, str | None]) 
         await client.merge(f"{_PATH}/{name}", {"data": data})
         return
     added = {key: value for key, value in data.items() if value is not None}
-    with _unless_conflict():
+    with unless_conflict():
         await client.post(_PATH, {"metadata": {"name": name}, "data": added})
         return
     await client.merge(f"{_PATH}/{name}", {"data": data})  # Another writer has just created it.
@@ -56,19 +55,10 @@ async def update_key(client: Client, name: str, key: str, change: Callable[[str]
             await client.post(_PATH, {"metadata": {"name": name}, "data": {key: new}})
 
     for _ in range(_MAX_CONFLICTS):
-        with _unless_conflict():
+        with unless_conflict():
             await attempt()
             return
     await attempt()
-
-
-@contextmanager
-def _unless_conflict() -> Iterator[None]:
-    try:
-        yield
-    except KubernetesError as error:
-        if error.status != HTTPStatus.CONFLICT:
-            raise
 
 
 SAVED_LABELS = "talos-stacks-node-labels"
