@@ -102,6 +102,14 @@ def test_schematic_keeps_its_contents_order_and_id(tmp_path: Path) -> None:
     }
 
 
+def test_schematic_with_a_meta_value_is_imported_by_its_id(tmp_path: Path) -> None:
+    """A META value may be a token, and the stack file has no place for a secret."""
+    schematic = {"customization": {"meta": [{"key": 12, "value": "rack7"}]}}
+    example = ExampleCluster(image=f"factory.talos.dev/metal-installer/{factory_id(schematic)}:{TALOS}")
+    imported = import_example(example, tmp_path, images=tuple(images_in([schematic])))
+    assert imported.cluster["images"]["default"] == {"schematicId": factory_id(schematic)}
+
+
 @pytest.mark.parametrize("own", ["wipe: false", "extraKernelArgs: [a, quiet]", "grubUseUKICmdline: true"])
 def test_kernel_arguments_of_the_image_do_not_change_an_imported_config(own: str, tmp_path: Path) -> None:
     schematic = {"customization": {"extraKernelArgs": ["quiet"]}}

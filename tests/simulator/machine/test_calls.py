@@ -170,8 +170,10 @@ async def test_clock_skew_invalidates_the_server_certificate(lab: Lab) -> None:
         lambda: machine.session and machine.session.etcd and machine.session.etcd.not_ready,
         "etcd to wait for time sync",
     )
+    assert (machine.session.etcd.state, machine.session.etcd.pki_status) == ("", None)
     lab.faults.clear("a", "clock-skew")
     await until(partial(lab.is_reachable, machine), "a valid certificate")
+    await until(lambda: not machine.session.etcd.not_ready, "etcd to stop waiting")
 
 
 async def test_clock_skew_shows_in_time_status_and_boot_time(lab: Lab) -> None:
