@@ -1,18 +1,15 @@
 """Findings (validation errors and warnings), and helpers that format their paths and values."""
 
-from __future__ import annotations
-
 import difflib
 import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
-from typing import TypeAlias
 
 from talos_stacks.core.secrets.formats import has_credential
 
-Path: TypeAlias = tuple[str | int, ...]
+type Path = tuple[str | int, ...]
 """The keys and indexes that lead to a value, such as ``("nodes", 2, "address")``."""
 
 _PART = re.compile(r"[\w-]+")

@@ -107,7 +107,7 @@ def engine() -> Path:
 
 
 @pytest_asyncio.fixture
-async def lab(tmp_path: Path) -> AsyncIterator["Lab"]:
+async def lab(tmp_path: Path) -> AsyncIterator[Lab]:
     """A fresh lab without etcd, in the test process."""
     from tests.simulator.machine.lab import running
 
@@ -116,7 +116,7 @@ async def lab(tmp_path: Path) -> AsyncIterator["Lab"]:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator["Lab"]:
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lab]:
     """Three simulated control planes with real etcd, and a worker, in the test process. A module's tests share it."""
     from tests.simulator.machine.lab import bring_up, etcd, running
 
@@ -126,7 +126,7 @@ async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator["La
 
 
 @pytest.fixture
-def no_violation(cluster: "Lab") -> Iterator[None]:
+def no_violation(cluster: Lab) -> Iterator[None]:
     """Assert that the test violates none of the simulator's invariants."""
     yield
     assert cluster.events("violation") == []

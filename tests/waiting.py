@@ -2,12 +2,9 @@
 
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def eventually(
+def eventually[T](
     condition: Callable[[], T], *, within: float = 90.0, what: str = "the condition", every: float = 0.02
 ) -> T:
     """Poll ``condition`` until it returns something true and return that; fail after ``within`` seconds."""

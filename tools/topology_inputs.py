@@ -36,8 +36,6 @@ Each class is a mapping of the stack file, with its keys in snake_case. None lea
 when a component receives them, exactly as a stack file is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Literal

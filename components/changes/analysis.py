@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
 
 from talos_stacks.clients.talos.machine_config import declared, dropped_objects, named_objects
 from talos_stacks.findings import NOTHING, Finding, join_names
@@ -27,7 +26,6 @@ from . import (
 )
 from .change import StackChange
 
-T = TypeVar("T")
 _BOOTSTRAP_ONLY = ("manifests", "bootstrapOnly")
 _WAIVABLE = (
     secrets.check_tokens_stay_valid,
@@ -46,7 +44,7 @@ _WAIVABLE = (
 
 
 @dataclass(frozen=True)
-class ChangeRule(Generic[T]):
+class ChangeRule[T]:
     """A function that reports on a change."""
 
     check: Callable[[StackChange], Iterable[T]]
@@ -224,7 +222,7 @@ def next_record(change: StackChange) -> ChangeRecord:
     return secrets.remember_unused_providers(change, record)
 
 
-def _run(change: StackChange, rules: Iterable[ChangeRule[T]]) -> Iterator[T]:
+def _run[T](change: StackChange, rules: Iterable[ChangeRule[T]]) -> Iterator[T]:
     for rule in rules:
         if rule.applies_to(change.state):
             yield from rule.check(change)

@@ -42,7 +42,7 @@ class _Difference:
     has_any: bool
 
     @classmethod
-    def of(cls, old: set[str], new: set[str], untouched: set[str]) -> "_Difference":
+    def of(cls, old: set[str], new: set[str], untouched: set[str]) -> _Difference:
         old, new, untouched = old - {""}, new - {""}, untouched - {""}
         return cls(sorted(old - new - untouched), sorted(new - old), bool(new or old & untouched))
 

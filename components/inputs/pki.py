@@ -154,13 +154,13 @@ async def check_endpoint(
         _announce_empty_cluster(topology, deployed)
 
 
-async def _find_cluster(topology: Topology, ca: KeyPair, within: float) -> "RunningCluster | None":
+async def _find_cluster(topology: Topology, ca: KeyPair, within: float) -> RunningCluster | None:
     from talos_stacks.migration.running_cluster import find_running_cluster  # not needed in most previews
 
     return await find_running_cluster(topology, ca, within=within)
 
 
-def _check_nodes(topology: Topology, cluster: "RunningCluster", deployed: DeployedState) -> None:
+def _check_nodes(topology: Topology, cluster: RunningCluster, deployed: DeployedState) -> None:
     # The kubelets of the stack's own control planes may be down, and this update may be their repair.
     is_talos_cluster = cluster.has_talos_control_plane or (deployed.is_bootstrapped and bool(deployed.nodes))
     described = topology.kubeadm.nodes if topology.kubeadm else ()
@@ -188,7 +188,7 @@ def _check_nodes(topology: Topology, cluster: "RunningCluster", deployed: Deploy
     raise validation_error([Finding.at(("kubeadm",), NOTHING, message, hint)])
 
 
-def _reject_secrets(topology: Topology, cluster: "RunningCluster") -> None:
+def _reject_secrets(topology: Topology, cluster: RunningCluster) -> None:
     message = f"gives no access to the cluster at {cluster.url}: {cluster.problem}"
     hint = (
         "import the PKI of that cluster, and check that its API is healthy; until the first node has joined, an update"

@@ -351,7 +351,7 @@ def read_stack_file() -> stackfile.StackFileContents | None:
         file = stackfile.read(pulumi.get_stack(), project_folder())
     except InvalidKeysError as error:
         raise validation_error(error.lines) from None
-    except (stackfile.NoStackError, stackfile.StackFileError):  # Pulumi got the config from elsewhere
+    except stackfile.NoStackError, stackfile.StackFileError:  # Pulumi got the config from elsewhere
         return None
     if ignored := stackfile.project_file_errors(project_folder(), file.config):
         raise validation_error(map(str, ignored))

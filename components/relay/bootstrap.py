@@ -47,7 +47,7 @@ class Recovery:
     """The state has recorded the bootstrap, so the snapshot need not exist anymore."""
 
     @classmethod
-    def from_topology(cls, topology: Topology, own: OwnKeys, *, is_finished: bool = False) -> "Recovery | None":
+    def from_topology(cls, topology: Topology, own: OwnKeys, *, is_finished: bool = False) -> Recovery | None:
         """Return the recovery that the topology requests, or None if etcd starts empty."""
         if topology.bootstrap_given is None:
             return None

@@ -20,7 +20,7 @@ import traceback
 from collections.abc import Awaitable, Callable, Coroutine
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import pulumi
 from cryptography.hazmat.primitives.asymmetric import ed25519
@@ -53,8 +53,6 @@ from ..runtime.sdk import at_end_of_run
 from ..runtime.unknown import await_known
 from .bootstrap import Recovery, bootstrap_once
 from .trust import NodeTrust, apply_config
-
-T = TypeVar("T")
 
 _GRACE = 4.0
 """Seconds for the provider to get its last answers. The language host kills an interrupted program after five."""
@@ -90,7 +88,7 @@ class ProviderCalls:
             raise StoppedError
         self._deadlines[address] = time.monotonic() + max(timeout - _TIMEOUT_MARGIN, timeout / 2)
 
-    async def run(self, address: str, connection: asyncio.BaseTransport, work: Callable[[float], Awaitable[T]]) -> T:
+    async def run[T](self, address: str, connection: asyncio.BaseTransport, work: Callable[[float], Awaitable[T]]) -> T:
         """Return the result of ``work``, which gets the remaining seconds. Raises StoppedError."""
         self._connections.add(connection)
         deadline = self._deadlines.pop(address, None)
@@ -116,7 +114,7 @@ class ProviderCalls:
                     await asyncio.sleep(_POLL)
 
 
-async def retry(node: Node, attempt: Callable[[], Awaitable[T]], waiting_for: str, seconds: float) -> T:
+async def retry[T](node: Node, attempt: Callable[[], Awaitable[T]], waiting_for: str, seconds: float) -> T:
     """Repeat a call after the same errors as the provider would. Raises TalosError or NotReady."""
 
     async def probe() -> T | Unmet:
@@ -239,7 +237,7 @@ class Relay:
         credentials = await await_known(self._credentials)
         return await stream.recv_message(), credentials
 
-    async def _run(self, stream: Stream[Any, Any], work: Callable[[float], Awaitable[T]]) -> T:
+    async def _run[T](self, stream: Stream[Any, Any], work: Callable[[float], Awaitable[T]]) -> T:
         """Do the work of a call, and turn any failure into a final answer without secrets."""
         try:
             return await self.calls.run(_address(stream), stream.peer._transport, work)

@@ -112,19 +112,19 @@ class Gates(RolloutPart):
         self.firewalls = FirewallAccess(context)
 
     @cached_property
-    def effects(self) -> "EffectGate":
+    def effects(self) -> EffectGate:
         from .effect_gate import EffectGate  # not needed in a preview
 
         return EffectGate(self._context)
 
     @cached_property
-    def network(self) -> "NetworkGate":
+    def network(self) -> NetworkGate:
         from .effect_gate import NetworkGate
 
         return NetworkGate(self._context, self.probe, self.effects)
 
     @cached_property
-    def runner(self) -> "NodeRunner":
+    def runner(self) -> NodeRunner:
         from talos_stacks.lifecycle.rollout.runner import NodeRunner
 
         return NodeRunner(

@@ -162,7 +162,7 @@ class HardwareGate(RolloutPart):
         except InventoryError as error:
             raise pulumi.RunError(f"{node.name} got no config, because {error}") from None
 
-    async def _read(self, client_pool: ClientPool, node: Node, config: str, applied: str) -> "Fit | Unmet | None":
+    async def _read(self, client_pool: ClientPool, node: Node, config: str, applied: str) -> Fit | Unmet | None:
         """Return None for a new node that is already configured, and for a running one that was reset."""
         from talos_stacks.lifecycle.inspection.fit import check_fit
 
@@ -198,7 +198,7 @@ class HardwareGate(RolloutPart):
             return Unmet(error.message, error.hint, "the machine to list its disks and links")
 
 
-def _report(node: Node, fit: "Fit") -> str:
+def _report(node: Node, fit: Fit) -> str:
     for fault in fit.faults:
         if not fault.blocks:
             pulumi.log.warn(f"{node.name}: {fault}")

@@ -41,7 +41,7 @@ class HookPairs(RolloutPart):
         self._taken_early: set[tuple[str, StepKind]] = set()
 
     @cached_property
-    def shared_drain(self) -> "SharedDrain":
+    def shared_drain(self) -> SharedDrain:
         from .shared_drain import SharedDrain  # not needed in a preview
 
         return SharedDrain(self._context, self.planner, self.gates)

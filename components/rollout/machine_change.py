@@ -185,7 +185,7 @@ class MachineHooks(NodeHooks):
             await self._pairs.begin(operation)
             await self._pairs.finish_node(name)
 
-    async def _growth(self, operation: NodeOperation) -> "VolumeGrowth":
+    async def _growth(self, operation: NodeOperation) -> VolumeGrowth:
         from talos_stacks.lifecycle.node.machine_change import VolumeGrowth
 
         task = self._outage(operation.node)

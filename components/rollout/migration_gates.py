@@ -44,7 +44,7 @@ class MigrationGates(RolloutPart):
         self.start = Once(self._start)
 
     @cached_property
-    def successors(self) -> "SuccessorGate":
+    def successors(self) -> SuccessorGate:
         from .migration_checks import SuccessorGate
 
         assert self._topology.migration  # noqa: S101 - callers check that

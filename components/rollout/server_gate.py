@@ -131,7 +131,7 @@ class ServerGate(RolloutPart):
         in_use = {bmc.url for bmc in map(bmc_of, self._nodes) if bmc}
         return [node for node in left if (bmc := bmc_of(node)) and bmc.powers_off and bmc.url not in in_use]
 
-    async def _control(self, node: Node) -> "ServerControl":
+    async def _control(self, node: Node) -> ServerControl:
         from talos_stacks.lifecycle.servers import ServerControl
 
         secrets = {it: await self._config.require_secret(it).future() or "" for it in platform_secrets(self._topology)}

@@ -6,7 +6,6 @@ which wait for that slot.
 
 from collections.abc import Collection
 from dataclasses import replace
-from typing import TypeVar
 
 import pulumi
 
@@ -31,8 +30,6 @@ from ..resources.node import talos_installation
 from .context import Planner, RolloutContext, RolloutPart, warn_of_deviation
 from .early_config import PullSettings, installer_amendment, version_amendment, with_installer_settings
 from .gates import Gates
-
-T = TypeVar("T", bound=Outage)
 
 
 class SharedDrain(RolloutPart):
@@ -167,7 +164,7 @@ class SharedDrain(RolloutPart):
         return change
 
 
-def _within(operation: NodeOperation, task: T) -> T:
+def _within[T: Outage](operation: NodeOperation, task: T) -> T:
     """Drop the health checks once the node is drained. They have passed before, and need not pass without it."""
     return replace(task, health_checks=task.health_checks.passed()) if operation.prior.was_serving else task
 

@@ -100,7 +100,7 @@ class UpgradePreflight(RolloutPart):
 
         return sorted((await self._records()).names_with(Work.UPGRADE, Work.DRAIN))
 
-    async def _read_records(self) -> "OpenRecords":
+    async def _read_records(self) -> OpenRecords:
         """Without an answer, nodes only lose their head start, and the end of the update looks again."""
         from talos_stacks.lifecycle.node.open_records import OpenRecords, read_open_records
 

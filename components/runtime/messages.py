@@ -72,7 +72,7 @@ class PlanNote(str):
 
     __slots__ = ()
 
-    def __new__(cls, text: str) -> "PlanNote":
+    def __new__(cls, text: str) -> PlanNote:
         """Add the prefix by which a reader of Pulumi's output finds the plan."""
         return super().__new__(cls, f"plan: {text}")
 

@@ -8,7 +8,7 @@ import sys
 import warnings
 from collections.abc import Awaitable, Callable, Mapping
 from types import TracebackType
-from typing import Any, TypeVar
+from typing import Any
 
 import pulumi
 from pulumi.runtime import _depends_on, mocks, resource, rpc, settings, stack
@@ -18,8 +18,6 @@ from pulumi.runtime.proto.source_pb2 import StackTrace
 from pulumi.runtime.sync_await import _sync_await
 
 from talos_stacks.core.process import DEBUG_VARIABLE
-
-T = TypeVar("T")
 
 REQUIRED_VERSION = ">=3.274.1"
 """The oldest tested Pulumi CLI. Every cluster registers state migrations, which versions up to 3.259 lack.
@@ -63,7 +61,7 @@ def is_inline_program() -> bool:
     return isinstance(settings.get_monitor(), ResourceMonitorStub) and not pulumi.get_root_directory()
 
 
-def run_blocking(awaitable: Awaitable[T]) -> T:
+def run_blocking[T](awaitable: Awaitable[T]) -> T:
     """Wait for a result in synchronous code while the event loop keeps running, as the SDK's ``invoke`` does.
 
     A component must register its children before its constructor returns. Otherwise ``depends_on=[component]`` misses
@@ -169,7 +167,7 @@ def hide_interrupt_traceback() -> None:
         except interrupt:
             return
 
-    def report_unraisable(arguments: "sys.UnraisableHookArgs") -> None:
+    def report_unraisable(arguments: sys.UnraisableHookArgs) -> None:
         if arguments.exc_type is not interrupt and not is_finalizing():
             previous_unraisable(arguments)
 

@@ -3,7 +3,7 @@
 import copy
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import pulumi
 
@@ -12,17 +12,17 @@ from talos_stacks.state.resource import CA_KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.unknown_values import UnknownValues
 
-T = TypeVar("T")
 
-
-async def await_known(output: pulumi.Output[T]) -> T:
+async def await_known[T](output: pulumi.Output[T]) -> T:
     """Wait for an output that cannot be unknown, such as the machine secrets in an update."""
     value = await output.future()
     assert value is not None  # noqa: S101 - it only narrows the type
     return value
 
 
-def unknown_in_preview(output: pulumi.Output[T], is_outdated: Callable[[T], bool] = lambda _: True) -> pulumi.Output[T]:
+def unknown_in_preview[T](
+    output: pulumi.Output[T], is_outdated: Callable[[T], bool] = lambda _: True
+) -> pulumi.Output[T]:
     """Return an output with the same dependencies, which is unknown in a preview if its value ``is_outdated``."""
     if not pulumi.runtime.is_dry_run():
         return output
@@ -61,7 +61,7 @@ def hiding_substitutes(topology: Topology) -> list[pulumi.ResourceTransformation
     return [hide] if unknown else []
 
 
-def derived(topology: Topology, value: T, source: object) -> pulumi.Input[T]:
+def derived[T](topology: Topology, value: T, source: object) -> pulumi.Input[T]:
     """Return an input, such as a port number, that is unknown if its ``source`` has a substitute."""
     return _unknown(value) if topology.unknown.is_in(source) else value
 

@@ -228,7 +228,7 @@ class Declaration:
     """The tags that record who owns the resource and its disks."""
 
     @classmethod
-    def of(cls, args: Args, *, is_sample: bool) -> "Declaration":
+    def of(cls, args: Args, *, is_sample: bool) -> Declaration:
         """Copy what the arguments of a transform declare. A sample's tags include those of earlier transforms."""
         options = {name: _values(args.opts, name) for name in _ALL}
         if isinstance(args, pulumi.ResourceTransformArgs):

@@ -130,7 +130,7 @@ def cluster_samples(topology: Topology, state: Sequence[Resource]) -> Iterator[S
     return _samples(StateIndex(state), expected, CLUSTER_OPTIONS)
 
 
-def foundation_samples(settings: "Foundation", state: Sequence[Resource]) -> Iterator[Sample]:
+def foundation_samples(settings: Foundation, state: Sequence[Resource]) -> Iterator[Sample]:
     """Yield samples of a foundation's resources in the state, and of the protected ones that the settings add."""
     expected = [(tokens.SCALEWAY_BUCKET, key) for key, bucket in settings.buckets.items() if not bucket.id]
     expected += [(tokens.SCALEWAY_SECRET, key) for key, secret in settings.secrets.items() if not secret.id]

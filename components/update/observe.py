@@ -5,7 +5,6 @@ import shlex
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TypeVar
 
 import pulumi
 from pulumi.runtime import mocks, settings
@@ -48,7 +47,6 @@ from ..inputs.plan import RenderedStack
 from ..inputs.project_folder import project_folder
 from ..runtime.registry import current_program
 
-T = TypeVar("T")
 _CONCURRENCY = 50
 _RULES_FOR_KUBEADM_SETTINGS = (
     check_subnets,
@@ -268,14 +266,14 @@ async def _read_host_paths(change: StackChange) -> Mapping[str, Sequence[str]] |
     try:
         async with QUICK_PROBE.client_pool(admin_candidates(state)[0]) as client_pool:
             return await poll_api(client_pool, servers, servers[-1], QUICK_PROBE, host_path_users)
-    except (NotReady, KubernetesError):
+    except NotReady, KubernetesError:
         if not pulumi.runtime.is_dry_run():
             return None
     pulumi.log.warn("Kubernetes does not respond, so only the update can check its pods against the new Talos version")
     return {}
 
 
-async def _query(
+async def _query[T](
     change: StackChange, names: Iterable[str], read: Callable[[Client, str], Awaitable[T]]
 ) -> dict[str, T]:
     """Return the result of each node that responds at its deployed address."""

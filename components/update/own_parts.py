@@ -181,7 +181,7 @@ class MachineSteps:
         return replace(self._deployed, new_machines=replaced, lost_machines=replaced & self._gone)
 
     @cached_property
-    def _updates(self) -> "MachineUpdates":
+    def _updates(self) -> MachineUpdates:
         from ..rollout.located_nodes import MachineUpdates  # not needed in a preview
 
         return MachineUpdates(self._topology, self._deployed, admin_candidates(self._deployed)[0], self._gone)

@@ -9,7 +9,7 @@ from dataclasses import fields
 from functools import reduce
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import click
 from click import ParameterSource
@@ -24,9 +24,9 @@ from talos_stacks.engine.errors import describe_error
 from talos_stacks.engine.tools.sources import use_project
 from talos_stacks.project import stack_names
 
-Run: TypeAlias = Callable[..., int]
+type Run = Callable[..., int]
 """A command's function. It gets its ``Options``, and by name each argument that is no field of them."""
-Decorator: TypeAlias = Callable[[Run], Run]
+type Decorator = Callable[[Run], Run]
 
 PATH = click.Path(readable=False, path_type=Path)
 """A file or a directory. The command reports what is wrong with it."""

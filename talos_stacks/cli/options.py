@@ -109,7 +109,7 @@ def _nearest_project() -> Path:
         raise CliError("the current directory no longer exists; change to another one") from None
 
 
-def selected_stacks(options: Options, *, clusters: bool = True) -> tuple["StackFile", ...]:
+def selected_stacks(options: Options, *, clusters: bool = True) -> tuple[StackFile, ...]:
     """Read the stack that --stack names, or else all stacks. With ``clusters``, "all" skips those without a cluster."""
     from talos_stacks.engine.stack_file import read
 
@@ -182,7 +182,7 @@ def selected_stack_ref(options: Options, *, unasked: str = "") -> StackRef:
     return StackRef(name, folder / f"Pulumi.{name}.yaml")
 
 
-def selected_stack(options: Options) -> "StackFile":
+def selected_stack(options: Options) -> StackFile:
     """Read the stack that --stack or PULUMI_STACK names, or else the default one."""
     from talos_stacks.engine.stack_file import read
 
@@ -191,7 +191,7 @@ def selected_stack(options: Options) -> "StackFile":
     return read(name, folder)
 
 
-def deployed_stack(options: Options) -> "StackFile":
+def deployed_stack(options: Options) -> StackFile:
     """Return the selected stack with its program's topology. With --talosconfig, the state may be unreadable."""
     from talos_stacks.engine.backend import decrypted_resources_if_available
     from talos_stacks.engine.stack_state import with_program_topology
@@ -202,7 +202,7 @@ def deployed_stack(options: Options) -> "StackFile":
     return with_program_topology(stack)
 
 
-def load_context(options: Options, requirements: "Requirements | None" = None) -> "ClusterContext":
+def load_context(options: Options, requirements: Requirements | None = None) -> ClusterContext:
     """Return the selected cluster, whose gateway ports stay open until the command ends. Raises CliError."""
     from talos_stacks.engine.cluster.context import open_context
     from talos_stacks.lifecycle.updates.differences import Requirements

@@ -128,7 +128,7 @@ class GitHostClient:
             return "login", _JOB_ACCOUNT
         try:
             return "id", int(response.json()["data"]["viewer"]["databaseId"])
-        except (ValueError, LookupError, TypeError):  # GraphQL reports errors with the status 200
+        except ValueError, LookupError, TypeError:  # GraphQL reports errors with the status 200
             raise GitHostError(
                 f"cannot find out whose token this is: {masked_line(response.text, _MAX_ERROR_LENGTH)}"
             ) from None

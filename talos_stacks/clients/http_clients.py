@@ -8,14 +8,12 @@ from contextlib import contextmanager
 from functools import lru_cache
 from http import HTTPStatus
 from types import TracebackType
-from typing import Any, ClassVar, Generic, Self, TypeVar
+from typing import Any, ClassVar, Self
 
 import httpx
 
 from talos_stacks.clients.proxy_rules import proxy_for
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
-
-_Transport = TypeVar("_Transport", httpx.HTTPTransport, httpx.AsyncHTTPTransport)
 
 
 def async_client(*, verify: ssl.SSLContext | bool | None = None, **options: Any) -> httpx.AsyncClient:
@@ -63,22 +61,24 @@ def _system_context(_: ssl.DefaultVerifyPaths) -> ssl.SSLContext:
     return context
 
 
-class _Router(Generic[_Transport]):
+class _Router[Transport: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)]:
     """Chooses the proxy for each request, because a redirect or a service catalog can lead to another host."""
 
-    def __init__(self, kind: type[_Transport], verify: ssl.SSLContext | bool) -> None:
-        self._kind: type[_Transport] = kind
+    def __init__[T: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)](
+        self, kind: type[T], verify: ssl.SSLContext | bool
+    ) -> None:
+        self._kind: type[T] = kind
         self._verify = verify
-        self._transports: dict[str | None, _Transport] = {}
+        self._transports: dict[str | None, T] = {}
 
-    def _select(self, url: httpx.URL) -> _Transport:
+    def _select[T: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)](self, url: httpx.URL) -> T:
         proxy = proxy_for(str(url))
         if proxy not in self._transports:
             try:
                 self._transports[proxy] = self._kind(verify=self._verify, proxy=self._parse(proxy) if proxy else None)
             except ImportError:
                 raise _proxy_error(url, "names a SOCKS proxy, which needs the Python package socksio") from None
-            except (ValueError, httpx.InvalidURL):
+            except ValueError, httpx.InvalidURL:
                 raise _proxy_error(url, "is not a URL such as http://proxy.example.net:3128") from None
         return self._transports[proxy]
 
@@ -173,7 +173,7 @@ class JsonClient(ABC):
         """Send a request. Repeat a GET once if the server closes the connection, as it does with an idle one."""
         try:
             return await self._http.request(method, path, **options)
-        except (httpx.RemoteProtocolError, httpx.ReadError, httpx.WriteError):
+        except httpx.RemoteProtocolError, httpx.ReadError, httpx.WriteError:
             if method != "GET":
                 raise
         return await self._http.request(method, path, **options)

@@ -35,7 +35,7 @@ class ImageFactory(JsonClient):
         try:
             async with self._http.stream("GET", url, headers={"Range": "bytes=0-0"}, follow_redirects=False) as answer:
                 return answer.status_code
-        except (httpx.HTTPError, OSError):
+        except httpx.HTTPError, OSError:
             return None
 
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> Exception:

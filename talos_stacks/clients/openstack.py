@@ -64,7 +64,7 @@ class Cloud:
     pool: str = ""
 
     @classmethod
-    def of(cls, text: str) -> "Cloud":
+    def of(cls, text: str) -> Cloud:
         """Parse the JSON from the provider's configuration. Its keys are the field names."""
         return cls(**json.loads(text))
 
@@ -209,7 +209,7 @@ def require_success(response: httpx.Response, what: str) -> httpx.Response:
         body = response.json()
         # Octavia has two formats of its own. The other services wrap the message in an object named after the error.
         message = body.get("faultstring") or body.get("description") or next(iter(body.values()))["message"]
-    except (ValueError, LookupError, TypeError, AttributeError, StopIteration):
+    except ValueError, LookupError, TypeError, AttributeError, StopIteration:
         message = f"status {response.status_code}"
     raise CloudError(f"OpenStack failed to {what}: {_one_line(message)}", response.status_code)
 

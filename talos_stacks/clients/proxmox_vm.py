@@ -25,7 +25,7 @@ class Drive:
     options: Mapping[str, str]
 
     @classmethod
-    def parse(cls, text: str) -> "Drive":
+    def parse(cls, text: str) -> Drive:
         """Parse a value such as ``local-lvm:vm-100-disk-0,size=32G``."""
         volume, *options = text.split(",")
         return cls(volume, dict(option.partition("=")[::2] for option in options))
@@ -53,7 +53,7 @@ class Drive:
     def text(self) -> str:
         return ",".join([self.volume, *(f"{name}={value}" for name, value in self.options.items())])
 
-    def with_options(self, **options: str | None) -> "Drive":
+    def with_options(self, **options: str | None) -> Drive:
         """Return the drive with other options. None keeps an option as it is."""
         return Drive(self.volume, {**self.options, **{name: value for name, value in options.items() if value}})
 
@@ -163,7 +163,7 @@ class ObservedVm:
         return self.smbios.get("uuid", "").lower()
 
 
-async def observe_vm(client: "Client", host: str, vm_id: int) -> ObservedVm:
+async def observe_vm(client: Client, host: str, vm_id: int) -> ObservedVm:
     """Read a VM on its host. Raises ProxmoxError."""
     path = f"/nodes/{host}/qemu/{vm_id}"
     # The tasks are read first. If one ends meanwhile, the configuration then has its result.

@@ -73,7 +73,7 @@ class Client(JsonClient):
             try:
                 body = response.json()
                 entries, total = body[key], int(response.headers.get("x-total-count") or body.get("total_count", 0))
-            except (ValueError, KeyError, TypeError):
+            except ValueError, KeyError, TypeError:
                 raise ScalewayError(response.status_code, f"the response to GET {path} is not a list") from None
             yield entries
             count += len(entries)

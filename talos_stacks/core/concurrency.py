@@ -3,12 +3,10 @@
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-async def poll(
+async def poll[T](
     query: Callable[[], Awaitable[T]],
     *,
     until: Callable[[T], object],
@@ -31,7 +29,7 @@ async def poll(
         await asyncio.sleep(interval)
 
 
-class Once(Generic[T]):
+class Once[T]:
     """An async function that starts on the first call. Every caller gets the same result or exception.
 
     Canceling a caller does not cancel the function, because others may be waiting for it.
@@ -51,7 +49,7 @@ class Once(Generic[T]):
 _LATE = 0.5  # seconds
 
 
-async def hedged(call: Awaitable[T], fallback: Callable[[], Awaitable[T | None]]) -> T:
+async def hedged[T](call: Awaitable[T], fallback: Callable[[], Awaitable[T | None]]) -> T:
     """Await ``call``, and run ``fallback`` beside it if it is late.
 
     If the fallback finishes first, its result or exception is the outcome. If it returns None, the call is awaited.

@@ -6,13 +6,11 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic, Self, TypeVar
-
-T = TypeVar("T")
+from typing import Self
 
 
 @dataclass
-class Scoped(Generic[T]):
+class Scoped[T]:
     """A value of the whole process, for all of its threads, that a block can override."""
 
     value: T

@@ -19,7 +19,7 @@ class MachineIdentity:
     hostname: str = ""
     role: str = ""
 
-    def contradictions(self, expected: "MachineIdentity") -> Iterator[str]:
+    def contradictions(self, expected: MachineIdentity) -> Iterator[str]:
         """Yield each value that both identities know, and that differs."""
         if self.cluster and expected.cluster and self.cluster != expected.cluster:
             yield f"its cluster is {self.cluster}, not {expected.cluster}"
@@ -49,7 +49,7 @@ class Roster:
     """The nodes that an import has not configured. Their removal leaves their machines alone."""
 
     @classmethod
-    def parse(cls, text: str) -> "Roster":
+    def parse(cls, text: str) -> Roster:
         """Read the result of ``text``. An empty string is an empty roster."""
         values = json.loads(text or "{}")
         identities = {}
@@ -63,20 +63,20 @@ class Roster:
         identities = {name: list(map(astuple, entries)) for name, entries in self.identities.items()}
         return json.dumps({"identities": identities, "unclaimed": sorted(self.unclaimed)}, sort_keys=True)
 
-    def only(self, names: Collection[str]) -> "Roster":
+    def only(self, names: Collection[str]) -> Roster:
         """Return the part about these nodes."""
         identities = {name: self.identities[name] for name in names if name in self.identities}
         return Roster(identities, self.unclaimed.intersection(names))
 
-    def without(self, names: Collection[str]) -> "Roster":
+    def without(self, names: Collection[str]) -> Roster:
         identities = {name: entries for name, entries in self.identities.items() if name not in names}
         return Roster(identities, self.unclaimed)
 
-    def for_updates(self) -> "Roster":
+    def for_updates(self) -> Roster:
         """Return the roster without the nodes whose machines the user has accepted. It is never used for a reset."""
         return self.without(accepted_nodes())
 
-    def __or__(self, other: "Roster") -> "Roster":
+    def __or__(self, other: Roster) -> Roster:
         """Return a roster that accepts what either accepts."""
         identities = dict(self.identities)
         for name, entries in other.identities.items():

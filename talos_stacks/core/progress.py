@@ -13,7 +13,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from enum import Enum
-from typing import Protocol, Self, TypeAlias
+from typing import Protocol, Self
 
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 
@@ -94,7 +94,7 @@ class _Machine(Protocol):
     def address(self) -> object: ...
 
 
-Subject: TypeAlias = _Machine | str
+type Subject = _Machine | str
 """A node with its address, only its name, or "" for no node."""
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from functools import reduce, wraps
 from operator import getitem
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 
 def children(value: Any) -> Iterable[tuple[Any, Any]]:
@@ -53,13 +53,11 @@ def is_within(path: tuple[object, ...], *sections: tuple[object, ...]) -> bool:
     return any(path[: len(section)] == section for section in sections)
 
 
-P = ParamSpec("P")
-T = TypeVar("T")
 _MAX_RESULTS = 4096
 """Bounds the memory that the values of single nodes take. Shared results are computed again after a reset."""
 
 
-def once_per_object(function: Callable[P, T]) -> Callable[P, T]:
+def once_per_object[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Reuse the result of a pure function for identical positional arguments and equal keyword arguments.
 
     Nothing may modify the arguments or the result afterward.

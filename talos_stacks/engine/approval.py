@@ -124,6 +124,6 @@ class WorkflowRun:
             for name in filter(_PLAN_FILE.fullmatch, archive.namelist()):
                 (self._folder / name).write_bytes(archive.read(name))
 
-    def _git(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    def _git(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         command = ["git", *arguments]
         return subprocess.run(command, cwd=self._folder, capture_output=True, encoding="utf-8", check=False)

@@ -157,7 +157,7 @@ def decrypted_resources_if_available(stack: StackRef) -> Resources:
     try:
         result = target.run("stack", "export", "--show-secrets", timeout=_OPTIONAL_TIMEOUT_SECONDS)
         return () if result.returncode else _resources_in(parse_json(result.stdout))
-    except (OSError, ValueError, subprocess.TimeoutExpired):
+    except OSError, ValueError, subprocess.TimeoutExpired:
         return ()
 
 

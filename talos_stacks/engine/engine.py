@@ -32,7 +32,7 @@ class Engine:
             pulumi, own = psutil.Process(command.pid), psutil.Process()
             plugin = [process.pid for process in (own, *own.parents()) if process.ppid() == pulumi.pid]
             executable, variables = Path(pulumi.exe()), {**os.environ, **pulumi.environ()}
-        except (IndexError, psutil.Error):
+        except IndexError, psutil.Error:
             raise PulumiError("cannot inspect the process of Pulumi; run it as the program's user") from None
         environment = {key: value for key, value in variables.items() if not key.startswith(variable_of(""))}
         config_file = variable_of("--config-file")

@@ -47,7 +47,7 @@ def is_lab_running(stack: StackRef) -> bool:
     home = Path(os.environ.get("LAB_HOME") or stack.folder / ".lab")
     try:
         run_info = json.loads((home / stack.name / "run.json").read_text(encoding="utf-8"))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     if not isinstance(run_info, dict) or run_info.get("ending"):
         return False

@@ -128,7 +128,7 @@ class Launch:
     @contextmanager
     def started(
         self, *, is_piped: bool = False, on_signal: Callable[[int], object] = lambda _: None
-    ) -> Iterator["subprocess.Popen[str]"]:
+    ) -> Iterator[subprocess.Popen[str]]:
         """Start Pulumi, and wait for it after the block. No signal interrupts the block; each one goes to Pulumi.
 
         After SIGINT or SIGTERM, this raises KeyboardInterrupt once Pulumi has exited. It does so whatever the exit

@@ -155,7 +155,7 @@ def _parse_file(content: bytes) -> LockHolder:
         start = ProcessStart(*lock[START_KEY]) if lock.get(START_KEY) else None
         since = _parse_time(lock["timestamp"])
         return LockHolder(lock["hostname"], int(lock["pid"]), text, lock["username"], since, start)
-    except (ValueError, LookupError, TypeError):
+    except ValueError, LookupError, TypeError:
         return _UNKNOWN_HOLDER
 
 

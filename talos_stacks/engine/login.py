@@ -235,7 +235,7 @@ def _read_secret(kubectl: Kubectl, role: str) -> tuple[dict[str, str], datetime]
         config = load(base64.b64decode(secret["data"]["config"]).decode())[0]
         identity = {key: str(config["contexts"][config["context"]][key]) for key in ("ca", "crt", "key")}
         expires_at = certificate_expiry(base64.b64decode(identity["crt"]).decode())
-    except (ConfigError, LookupError, TypeError, ValueError):
+    except ConfigError, LookupError, TypeError, ValueError:
         raise CliError(f"the Secret {NAMESPACE}/{name} has no valid talosconfig; {_STATUS_HINT}") from None
     if expires_at <= datetime.now(UTC):
         raise CliError(

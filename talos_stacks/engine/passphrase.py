@@ -28,7 +28,7 @@ def has_passphrase() -> bool:
     return PASSPHRASE in os.environ or f"{PASSPHRASE}_FILE" in os.environ
 
 
-def cipher_of(passphrase: str, salt: bytes) -> "AESGCM":
+def cipher_of(passphrase: str, salt: bytes) -> AESGCM:
     """Return the cipher with which Pulumi encrypts a stack's secrets. Deriving its key takes half a second."""
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # slow to import
 
@@ -45,7 +45,7 @@ def empty_passphrase(stack: str, folder: Path | None) -> Iterator[Finding]:
     try:
         _, salt, _, nonce, encrypted = state.split(":")
         cipher_of("", b64decode(salt)).decrypt(b64decode(nonce), b64decode(encrypted), None)
-    except (InvalidTag, ValueError):
+    except InvalidTag, ValueError:
         return
     message = "the passphrase is empty, so anyone who reads this file or the state can decrypt the secrets"
     hint = f"set one with `talos-stacks pulumi stack change-secrets-provider passphrase --stack {stack}`"

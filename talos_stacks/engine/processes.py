@@ -50,7 +50,7 @@ def command_line(pid: int) -> str:
         with contextlib.suppress(psutil.AccessDenied):  # macOS shows only the name of another user's process
             return " ".join(process.cmdline())
         return process.name()
-    except (psutil.Error, ValueError, TypeError):  # the PID may come from a damaged file
+    except psutil.Error, ValueError, TypeError:  # the PID may come from a damaged file
         return ""
 
 
@@ -64,7 +64,7 @@ def process_start(pid: int) -> ProcessStart | None:
             boot = Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
             return ProcessStart(fields[_START_FIELD].decode(), boot, str(Path("/proc/self/ns/pid").readlink()))
         return ProcessStart(str(psutil.Process(pid).create_time()))
-    except (psutil.Error, OSError, IndexError):
+    except psutil.Error, OSError, IndexError:
         return None
 
 

@@ -171,7 +171,7 @@ def _refresh_root(stack: PulumiStack, deployment: dict[str, Any], option: str) -
     return blocking_holders(stack, output)
 
 
-def _list_backups(stack: PulumiStack, url: str) -> "list[StateBackup]":
+def _list_backups(stack: PulumiStack, url: str) -> list[StateBackup]:
     """Return the newest readable backups, or none if the backend does not expose its files. Raises PulumiError."""
     from talos_stacks.engine import state_store  # takes 0.1 s to import, and is rarely needed
 
@@ -188,7 +188,7 @@ def _describe_empty_state(stack: PulumiStack, url: str) -> list[str]:
 
 
 def _restore_backup(
-    stack: PulumiStack, url: str, backups: "Sequence[StateBackup]", requested: str, force: bool
+    stack: PulumiStack, url: str, backups: Sequence[StateBackup], requested: str, force: bool
 ) -> list[str]:
     """Restore the backup that ``--restore`` selects, and return one line per action. Raises PulumiError."""
     from talos_stacks.engine import state_store  # takes 0.1 s to import
@@ -254,7 +254,7 @@ def _new_update_error(stack: PulumiStack) -> PulumiError:
     return PulumiError(f"another update of {stack.name} has just started; nothing more was changed")
 
 
-def _restore_hint(stack: PulumiStack, backups: "Sequence[StateBackup]") -> str:
+def _restore_hint(stack: PulumiStack, backups: Sequence[StateBackup]) -> str:
     return (
         f"Available backups: {'; '.join(map(str, backups))}. A backup does not include later updates. To restore the"
         f" newest, run `talos-stacks recover --stack {stack.name} --restore {backups[0].timestamp}`"

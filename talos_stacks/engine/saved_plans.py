@@ -81,11 +81,11 @@ class PlanOrigin:
         """Return a plan's origin, or None if the file has none. Raises PulumiError."""
         try:
             saved = json.loads(file.read_bytes())[_ORIGIN_KEY]
-        except (OSError, ValueError, LookupError, TypeError):  # Pulumi reports a file that is not a plan
+        except OSError, ValueError, LookupError, TypeError:  # Pulumi reports a file that is not a plan
             return None
         try:
             return cls(stack=saved["stack"], update=saved["update"], state=saved["state"], files=dict(saved["files"]))
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             raise _stale_error(file, f"its {_ORIGIN_KEY} cannot be read") from None
 
     def save(self, file: Path) -> None:
@@ -178,7 +178,7 @@ def _read_erasures(file: Path) -> list[Erasure] | None:
     """Return a plan's list, or None if it has no readable one, like the plans of releases before 0.8.0."""
     try:
         return [Erasure(**entry) for entry in json.loads(file.read_bytes())[_ERASURES_KEY]]
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return None
 
 

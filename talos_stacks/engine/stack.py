@@ -165,7 +165,7 @@ class PulumiStack:
     folder: Path | None = None
 
     @classmethod
-    def selected_by(cls, executable: Path, arguments: Sequence[str], folder: Path | None = None) -> "PulumiStack":
+    def selected_by(cls, executable: Path, arguments: Sequence[str], folder: Path | None = None) -> PulumiStack:
         """Return the stack that ``pulumi ARGUMENTS`` will use."""
         named = flag_values(arguments, *STACK_FLAGS)
         name = named[-1] if named else os.environ.get("PULUMI_STACK")
@@ -231,7 +231,7 @@ class PulumiStack:
         if deployment is None:
             try:
                 deployment = self.deployment()
-            except (PulumiError, ValueError):
+            except PulumiError, ValueError:
                 return
         if problem := describe_newer_state(self.name, stored_releases(StateIndex.of_deployment(deployment))):
             raise PulumiError(f"nothing was changed: {problem}")

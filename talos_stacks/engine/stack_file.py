@@ -141,7 +141,7 @@ def read(name: str, folder: Path) -> StackFile:
     )
 
 
-def read_topology(stack: StackFile) -> "topology.Topology":
+def read_topology(stack: StackFile) -> topology.Topology:
     try:
         return topology.load(stack.cluster, stack=stack.name)
     except topology.TopologyError as error:

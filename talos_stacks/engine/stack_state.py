@@ -53,7 +53,7 @@ class NotDeployedError(CliError):
     """A stack's state has no cluster."""
 
 
-def read(stack: StackFile) -> "DeployedState":
+def read(stack: StackFile) -> DeployedState:
     """Read a stack's state. Raises CliError if it is missing or unreadable, or has no machine secrets."""
     ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor() as executor:  # each Pulumi command is slow, so run both at once
@@ -62,7 +62,7 @@ def read(stack: StackFile) -> "DeployedState":
         return from_resources(stack, resources, config.result() if config else {})
 
 
-def read_imported_secrets(stack: StackFile, topology: Topology) -> "DeployedState | None":
+def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState | None:
     """Return a state with only the secrets that the first update would import, or None. Raises CliError."""
     from talos_stacks.migration.secrets_source import secrets_source  # these are slow to import
     from talos_stacks.state.deployed import DeployedState
@@ -79,7 +79,7 @@ def read_imported_secrets(stack: StackFile, topology: Topology) -> "DeployedStat
     return DeployedState(secrets=DeployedSecrets.of_bundle(source.bundle), config=config)
 
 
-def read_if_available(stack: StackFile) -> "DeployedState | None":
+def read_if_available(stack: StackFile) -> DeployedState | None:
     """Return the state of a complete cluster, or None if this computer cannot read one within seconds."""
     resources = backend.decrypted_resources_if_available(stack) if stack.exported is None else stack.exported
     if not StateIndex(resources).cluster.only(tokens.KUBECONFIG):
@@ -90,7 +90,7 @@ def read_if_available(stack: StackFile) -> "DeployedState | None":
         return None
 
 
-def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> "DeployedState":
+def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> DeployedState:
     """Read decrypted resources. Raises CliError if they contain no machine secrets."""
     from talos_stacks.state.deployed import DeployedState  # these are slow to import
     from talos_stacks.state.machine_secrets import DeployedSecrets
@@ -101,7 +101,7 @@ def from_resources(stack: StackFile, resources: backend.Resources, config: Mappi
         raise NotDeployedError(_describe_empty_state(stack))
     try:
         secrets = DeployedSecrets.of(state)
-    except (ConfigError, KeyError, TypeError, ValueError):
+    except ConfigError, KeyError, TypeError, ValueError:
         raise CliError(f"the machine secrets in the state of {stack.name} cannot be read") from None
     kubeconfig = convert_cluster_outputs(state.outputs(tokens.CLUSTER), whole.outputs(tokens.STACK))["kubeconfig"]
     deployed = replace(DeployedState.of(whole), secrets=secrets, config=config, admin_kubeconfig=str(kubeconfig))
@@ -172,20 +172,20 @@ class StackState:
         cluster = stored_topology(self.decrypt().resources.cluster)
         return self._stack.with_stored_cluster(cluster or {})
 
-    def decrypt(self) -> "DeployedState":
+    def decrypt(self) -> DeployedState:
         """Return the cluster with its secrets, which are masked from now on. Raises CliError."""
         if isinstance(self._decrypted, CliError):
             raise self._decrypted
         return self._decrypted
 
-    def decrypt_if_possible(self) -> "DeployedState | None":
+    def decrypt_if_possible(self) -> DeployedState | None:
         """Return None if the state has no cluster or is unreadable. What was readable is masked in any case."""
         with suppress(CliError):  # a new stack has no state, and Pulumi itself reports a wrong passphrase
             return self.decrypt()
         return None
 
     @cached_property
-    def _decrypted(self) -> "DeployedState | CliError":
+    def _decrypted(self) -> DeployedState | CliError:
         try:
             return read(self._stack)
         except CliError as error:

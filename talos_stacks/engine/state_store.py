@@ -151,7 +151,7 @@ def _read_backups(store: Any, project: str, stack: str) -> Iterator[StateBackup]
         try:
             text = gzip.decompress(content) if content.startswith(b"\x1f\x8b") else content
             latest = json.loads(text)["checkpoint"]["latest"]
-        except (OSError, EOFError, ValueError, LookupError, TypeError, zlib.error):
+        except OSError, EOFError, ValueError, LookupError, TypeError, zlib.error:
             continue
         if latest:
             yield StateBackup(entry["last_modified"], latest)

@@ -49,7 +49,7 @@ class StateFiles:
         path = self._root / ".pulumi/stacks" / self._project / f"{self._stack}.json"
         try:
             state = json.loads(path.read_text(encoding="utf-8"))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return []
         return (state["checkpoint"].get("latest") or {}).get("pending_operations") or []
 

@@ -54,7 +54,7 @@ def preview_update(
     return _as_if_stored(preview, outdated)
 
 
-def _as_if_stored(preview: PulumiPreview, outdated: "OutdatedCredentials") -> PulumiPreview:
+def _as_if_stored(preview: PulumiPreview, outdated: OutdatedCredentials) -> PulumiPreview:
     """Drop what the update will no longer have to do, because it stores the credentials before it refreshes."""
     steps = []
     for step in preview.steps:

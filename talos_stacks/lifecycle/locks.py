@@ -24,7 +24,7 @@ def shared_lock(key: bytes, suffix: str) -> BaseFileLock:
     return FileLock(Path(tempfile.gettempdir(), f"talos-stacks-{name}{suffix}.lock"), mode=0o666, blocking=False)
 
 
-def cluster_lock(credentials: "Credentials", suffix: str = "") -> BaseFileLock:
+def cluster_lock(credentials: Credentials, suffix: str = "") -> BaseFileLock:
     """Return a non-blocking lock that this machine's processes for one cluster share."""
     return shared_lock(credentials.ca, suffix)
 
@@ -47,7 +47,7 @@ def release_and_remove(lock: BaseFileLock) -> None:
 
 
 @contextmanager
-def request_pause(credentials: "Credentials") -> Iterator[None]:
+def request_pause(credentials: Credentials) -> Iterator[None]:
     """Ask the provider to pause a Kubernetes upgrade during the block.
 
     Only the program knows whether the update can stop. It cannot say so in an input, which a saved plan would reject.
@@ -61,5 +61,5 @@ def request_pause(credentials: "Credentials") -> Iterator[None]:
         release_and_remove(lock)
 
 
-def is_pause_requested(credentials: "Credentials") -> bool:
+def is_pause_requested(credentials: Credentials) -> bool:
     return is_held(cluster_lock(credentials, _PAUSE_SUFFIX))

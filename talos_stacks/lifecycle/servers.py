@@ -9,7 +9,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
-from typing import TypeVar
 
 from talos_stacks.clients.image_factory import FactoryError, ImageFactory
 from talos_stacks.clients.redfish import LoginError, RedfishError, RedfishSystem
@@ -37,7 +36,6 @@ from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 _MIRROR_MANUAL = "docs/how-to/redfish.md#use-a-mirror"
 _BOOT_MANUAL = "docs/how-to/redfish.md#if-a-server-does-not-boot"
-T = TypeVar("T")
 _IS_CONFIGURED = (
     "its server already has a machine config of this cluster, so its disk was not wiped. That config is from an"
     " interrupted update, or from the node's earlier installation. If the node does not join, power the server off and"
@@ -406,7 +404,7 @@ async def boot_together(servers: Mapping[ServerControl, bool]) -> str:
     return "\n".join(errors)
 
 
-async def run_all(operations: Iterable[Awaitable[T]]) -> tuple[list[T], list[str]]:
+async def run_all[T](operations: Iterable[Awaitable[T]]) -> tuple[list[T], list[str]]:
     """Run all operations to their end. Return the results, and the messages of those that raised OperationError."""
     results, errors = list[T](), list[str]()
     for outcome in await asyncio.gather(*operations, return_exceptions=True):

@@ -41,14 +41,14 @@ class CiliumSettings:
     data: Mapping[str, Any] = field(repr=False)
 
     @classmethod
-    def of(cls, item: Mapping[str, Any]) -> "CiliumSettings | None":
+    def of(cls, item: Mapping[str, Any]) -> CiliumSettings | None:
         if item.get("kind") != "ConfigMap" or get(item, "metadata", "name") != CONFIG_MAP:
             return None
         data = item.get("data")
         return cls(data if isinstance(data, Mapping) else {})
 
     @classmethod
-    def first_in(cls, objects: Iterable[Mapping[str, Any]]) -> "CiliumSettings | None":
+    def first_in(cls, objects: Iterable[Mapping[str, Any]]) -> CiliumSettings | None:
         return next(filter(None, map(cls.of, objects)), None)
 
     @property

@@ -34,7 +34,7 @@ class ConfigImages:
     kubelet: str
 
     @classmethod
-    def of(cls, config: str) -> "ConfigImages":
+    def of(cls, config: str) -> ConfigImages:
         """Read the images from a config that the Talos provider has formatted."""
         return cls(_search(_INSTALLER, config), _search(_KUBELET, config))
 

@@ -43,7 +43,7 @@ class Filling(Protocol):
     def fill(self, text: str) -> str:
         """Return a text with the secrets in place of their placeholders."""
 
-    def within(self, node: ScalarNode) -> "Filling":
+    def within(self, node: ScalarNode) -> Filling:
         """Return the filling for the value of a scalar, from which the parser has removed any quotes."""
 
 

@@ -52,7 +52,7 @@ class RuleSet:
     rules: tuple[NetworkRule, ...]
 
     @staticmethod
-    def of(config: Configuration) -> "RuleSet":
+    def of(config: Configuration) -> RuleSet:
         """Read the firewall. Configs that share their documents get the same object."""
         blocks = any(document.values.get("ingress") == "block" for document in config.of_kind(DEFAULT_ACTION_KIND))
         return _read_rules(*config.of_kind(RULE_KIND), blocks=blocks)

@@ -209,7 +209,7 @@ def _find_unused_by_nodes(topology: Topology, project: Path) -> tuple[Finding, .
         return ()
     try:
         others = load_topologies(project)
-    except (stackfile.StackFileError, TopologyError):
+    except stackfile.StackFileError, TopologyError:
         return ()
     return (*check_folder_names(patches, [topology, *others]), *check_copied_nodes(patches, topology, others))
 

@@ -70,7 +70,7 @@ class ConfigPath:
         """The identity of the value under every contract. See ``setting_of``."""
         return setting_of(self.title, self.keys)
 
-    def without_secrets(self) -> "ConfigPath":
+    def without_secrets(self) -> ConfigPath:
         """Return the location to show and to sort by. A position among other keys would reveal a secret one too."""
         kind, _, name = self.title.partition("/")
         title = f"{kind}/{SECRET_NAME}" if name and is_secret_name(name) else self.title
@@ -82,7 +82,7 @@ class ConfigPath:
             parent = child_type_of(parent, key)
         return ConfigPath(title, tuple(keys))
 
-    def contains(self, other: "ConfigPath") -> bool:
+    def contains(self, other: ConfigPath) -> bool:
         return other.title == self.title and is_within(other.keys, self.keys)
 
 

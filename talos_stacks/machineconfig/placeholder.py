@@ -235,7 +235,7 @@ class _Filling:
     def fill(self, text: str) -> str:
         return _PLACEHOLDER.sub(self._escaped_value, text)
 
-    def within(self, node: ScalarNode) -> "_Filling":
+    def within(self, node: ScalarNode) -> _Filling:
         return replace(self, unquoted=self.unquoted + (node.style == '"'))
 
     def _escaped_value(self, match: re.Match[str]) -> str:

@@ -77,7 +77,7 @@ class Plan:
             self.topology, ((node, (*self.patches[node.name], *self.bootstrap_manifests)) for node in nodes)
         )
 
-    def final_config(self, node: Node) -> "FinalConfig | None":
+    def final_config(self, node: Node) -> FinalConfig | None:
         """Return a node's config with placeholders, or None if it cannot be built. It must not be modified."""
         from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config  # slow to import
 
@@ -87,7 +87,7 @@ class Plan:
         return self._final_configs[node.name]
 
     @cached_property
-    def _final_configs(self) -> "dict[str, FinalConfig | None]":
+    def _final_configs(self) -> dict[str, FinalConfig | None]:
         return {}
 
     @property

@@ -184,7 +184,7 @@ class Sources:
             )
         try:
             path = (root / name).resolve()
-        except (OSError, RuntimeError, ValueError):  # a symlink loop, or an invalid file name
+        except OSError, RuntimeError, ValueError:  # a symlink loop, or an invalid file name
             raise TemplateRejectedError(f"includes a file that cannot be found: {name}", "correct the name") from None
         if not path.is_relative_to(root):
             raise TemplateRejectedError(

@@ -22,7 +22,7 @@ class TokenSettings:
     audiences: tuple[str, ...]
 
     @classmethod
-    def of(cls, config: Configuration) -> "TokenSettings":
+    def of(cls, config: Configuration) -> TokenSettings:
         """Read the config of a control plane node."""
         endpoint = str(config.find("cluster", "controlPlane", "endpoint"))
         account = next((document.values for document in config.of_kind(SERVICE_ACCOUNT_KIND)), None)
@@ -34,13 +34,13 @@ class TokenSettings:
         default = issuers if AUDIENCES_FLAG in arguments else get(account, "accepted", "audiences") or (issuer,)
         return cls(endpoint, issuers, tuple(listed or default))
 
-    def rejected_part(self, signer: "TokenSettings") -> str:
+    def rejected_part(self, signer: TokenSettings) -> str:
         """Return the flag by which this API server rejects another one's tokens, or "" if it accepts them."""
         if signer.issuers[0] not in self.issuers:
             return ISSUER_FLAG
         return AUDIENCES_FLAG if set(signer.audiences).isdisjoint(self.audiences) else ""
 
-    def interoperates_with(self, other: "TokenSettings") -> bool:
+    def interoperates_with(self, other: TokenSettings) -> bool:
         return not (self.rejected_part(other) or other.rejected_part(self))
 
 

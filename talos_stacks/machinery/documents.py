@@ -53,7 +53,7 @@ class Document:
     def title(self) -> str:
         return f"{self.kind}/{name}" if (name := self.name) else self.kind
 
-    def copy(self) -> "Document":
+    def copy(self) -> Document:
         return replace(self, values=deep_copy(self.values))
 
     def encode(self, release: Release) -> dict[str, Any]:

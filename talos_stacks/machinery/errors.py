@@ -29,7 +29,7 @@ class ConfigProblem:
         line = () if self.line is None else (f"line {self.line}",)
         return ": ".join((*self.context, *line, self.message))
 
-    def under(self, context: str, document: str = "") -> "ConfigProblem":
+    def under(self, context: str, document: str = "") -> ConfigProblem:
         return replace(self, context=(context, *self.context), document=document or self.document)
 
 
@@ -45,7 +45,7 @@ class ConfigError(Exception):
         )
         super().__init__("; ".join(map(str, self.problems)))
 
-    def under(self, context: str, document: str = "") -> "ConfigError":
+    def under(self, context: str, document: str = "") -> ConfigError:
         """Return a copy whose problems are prefixed with ``context`` and, if given, assigned to ``document``."""
         return ConfigError(*(problem.under(context, document) for problem in self.problems))
 

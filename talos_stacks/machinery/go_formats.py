@@ -137,7 +137,7 @@ class Url:
         match = re.search(r":([0-9]*)\Z", self.host)
         return match[1] if match else ""
 
-    def merged(self, other: "Url") -> "Url":
+    def merged(self, other: Url) -> Url:
         """Return a copy in which every part that ``other`` sets is overridden."""
         parts = {part.name: getattr(other, part.name) or getattr(self, part.name) for part in fields(self)}
         return replace(Url(**parts), force_query=other.force_query, omit_host=other.omit_host)

@@ -7,7 +7,7 @@ of scalars, so 7445.0 does not equal 7445.
 
 import json
 import re
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.values import deep_copy
@@ -15,7 +15,7 @@ from talos_stacks.machinery.yaml.booleans import YAML_1_1_BOOLEANS
 from talos_stacks.machinery.yaml.emit import Argument, Verbatim
 from talos_stacks.machinery.yaml.resolve import resolve_plain
 
-Operation: TypeAlias = dict[str, Any]
+type Operation = dict[str, Any]
 _TOKEN = re.compile(r'\s*(?:(?P<sign>[\[\]{},:])|(?P<scalar>"(?:[^"\\]|\\.)*"|[^\s\[\]{},:"]+))')
 _PLAIN_BELOW = 1e21  # Go writes larger numbers with an exponent
 _SLASH = re.compile(r"(?<!\\)(?:\\\\)*\\/")
@@ -39,7 +39,7 @@ def read_operations(text: str, fallback: Any) -> list[Operation] | None:
     """Parse a JSON patch, or return None if the text is not one. ``fallback`` is the text parsed as YAML."""
     try:
         json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         value = _tree_from_yaml(fallback)
     else:
         value = _parse_json(text)
@@ -221,7 +221,7 @@ def _is_equal(left: Any, right: Any) -> bool:
     if isinstance(left, list) and isinstance(right, list):
         # Talos's library fails on a null list item.
         is_comparable = len(left) == len(right) and None not in left and None not in right
-        return is_comparable and all(map(_is_equal, left, right))
+        return is_comparable and all(map(_is_equal, left, right, strict=False))
     if isinstance(left, dict) and isinstance(right, dict):
         return left.keys() == right.keys() and all(_is_equal(item, right[key]) for key, item in left.items())
     return type(left) is type(right) and bool(left == right)

@@ -159,7 +159,7 @@ def public_keys(text: str) -> list[PublicKeyTypes]:
     blocks = [block for block in _blocks(text) if pem_label(block).endswith("PUBLIC KEY")]
     try:
         return [load_pem_public_key(block.encode()) for block in blocks]
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         raise ValueError("has a public key that cannot be parsed") from None
 
 
@@ -183,7 +183,7 @@ def _load_key(text: str) -> PrivateKey:
         # Talos puts an Ed25519 header on PKCS#8 data. Other parsers expect the header PRIVATE KEY.
         plain = text.replace("ED25519 PRIVATE KEY", "PRIVATE KEY")
         key = load_pem_private_key(plain.encode(errors="surrogateescape"), None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise ValueError("it cannot be parsed") from None
     if not isinstance(key, PrivateKey):
         raise ValueError("it is not an RSA, EC or Ed25519 key")

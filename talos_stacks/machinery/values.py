@@ -1,11 +1,10 @@
 """Helpers for decoded config values: dicts, lists and scalars."""
 
 from collections.abc import Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.machinery.yaml.emit import Verbatim
 
-T = TypeVar("T")
 _MAPS = (dict, Mapping)
 """``dict`` is first because testing for an abstract class is ten times slower."""
 
@@ -29,7 +28,7 @@ def is_uncopyable(value: Any) -> bool:
     return any(map(is_uncopyable, value)) if isinstance(value, list) else isinstance(value, Verbatim)
 
 
-def deep_copy(value: T) -> T:
+def deep_copy[T](value: T) -> T:
     if isinstance(value, dict):
         return type(value)((key, deep_copy(item)) for key, item in value.items())
     if isinstance(value, list):

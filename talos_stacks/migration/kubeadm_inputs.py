@@ -64,7 +64,7 @@ def _client(kubeconfig: Path) -> Client:
     text = read_text_file(kubeconfig)
     try:
         url, context = _server_url(text), Identity.of(text).context()
-    except (CredentialsError, ConfigError, LookupError, TypeError, ValueError):
+    except CredentialsError, ConfigError, LookupError, TypeError, ValueError:
         raise CliError(f"{kubeconfig} has no embedded CA and client certificate; {_KUBECONFIG_HINT}") from None
     if problem := host_problem(url):
         raise CliError(f"{kubeconfig}: the cluster's server is invalid: {problem}; {_KUBECONFIG_HINT}")

@@ -74,6 +74,6 @@ async def _query(host: str, port: int, context: ssl.SSLContext, within: float) -
             listed = [node for node in await nodes.nodes(client) if node.system]
     except KubernetesError as error:
         return RunningCluster(url, problem=f"status {error.status}: {error.message}" if error.status else error.message)
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return RunningCluster(url, problem="the response is not a list of Nodes")
     return RunningCluster(url, listed, problem="" if listed else "no kubelet has registered a Node")

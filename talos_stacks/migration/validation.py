@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
@@ -19,8 +18,6 @@ from talos_stacks.topology.hints import Misplaced, find_misplaced, with_misplace
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation, load_foundation
 from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
-
-T = TypeVar("T", Topology, Foundation)
 
 
 @dataclass(frozen=True)
@@ -84,7 +81,9 @@ def find_foundation_conflicts(foundation: Foundation, stack: str, project: Path)
         yield from duplicate_foundation_claims(foundation, other, f"{stack} and {name}")
 
 
-def _of_other_stacks(own_name: str, stack: str, project: Path, read: Callable[[str], list[T]]) -> list[tuple[str, T]]:
+def _of_other_stacks[T: (Topology, Foundation)](
+    own_name: str, stack: str, project: Path, read: Callable[[str], list[T]]
+) -> list[tuple[str, T]]:
     """Return the clusters or foundations of the other stacks, each with its stack.
 
     There are none unless the stack's own file defines ``own_name``, because a program may take it from any file.

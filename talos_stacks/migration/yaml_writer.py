@@ -52,7 +52,7 @@ class Expression:
     text: str
 
     @classmethod
-    def joining(cls, *terms: str) -> "Expression":
+    def joining(cls, *terms: str) -> Expression:
         return cls(terms[0] if len(terms) == 1 else f"({' ~ '.join(terms)})")
 
 

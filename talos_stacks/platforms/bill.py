@@ -29,7 +29,7 @@ class PriceList:
     monthly: Mapping[str, Decimal]
 
     @classmethod
-    def of(cls, platform: str, location: str) -> "PriceList | None":
+    def of(cls, platform: str, location: str) -> PriceList | None:
         """Read a location's price list, or return None if there is none."""
         file = _PRICES_FOLDER / f"{platform}-{location}.toml"
         return cls(**tomllib.loads(file.read_text(encoding="utf-8"), parse_float=Decimal)) if file.exists() else None

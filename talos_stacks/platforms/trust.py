@@ -24,7 +24,7 @@ class PlatformApi:
     insecure: bool
 
     @classmethod
-    def of_topology(cls, topology: Topology) -> "PlatformApi | None":
+    def of_topology(cls, topology: Topology) -> PlatformApi | None:
         """Return the server in the stack file, or None if the stack file cannot choose one."""
         settings = topology.platform
         location = PLATFORMS[settings.kind].api
@@ -33,7 +33,7 @@ class PlatformApi:
         return cls(settings.kind, getattr(settings, location.url_field), getattr(settings, "insecure", False))
 
     @classmethod
-    def of_provider(cls, kind: str, inputs: Mapping[str, Any]) -> "PlatformApi | None":
+    def of_provider(cls, kind: str, inputs: Mapping[str, Any]) -> PlatformApi | None:
         """Return the server in a provider's inputs, or None if they name none or are encrypted."""
         location, inputs = PLATFORMS[kind].api, reveal(inputs)
         url = inputs.get(location.url_key) if location else None

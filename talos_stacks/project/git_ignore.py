@@ -137,5 +137,5 @@ def _output(folder: Path, *arguments: str) -> bytes | None:
     command = ["git", *arguments]
     try:
         return subprocess.run(command, cwd=folder, env=variables, capture_output=True, check=True).stdout
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return None

@@ -54,5 +54,5 @@ def restore_ignored_files(project: Path) -> None:
 def _recorded_pages(project: Path) -> Mapping[str, str]:
     try:
         return {**json.loads(limits.read_text(project / _RECORD))["pages"]}
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return {}

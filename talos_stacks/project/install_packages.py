@@ -40,7 +40,7 @@ def decode(content: bytes) -> str:
         encoding = declared[1].decode()
     try:
         return content.decode(encoding)
-    except (UnicodeError, LookupError):
+    except UnicodeError, LookupError:
         return content.decode("utf-8-sig", "surrogateescape")
 
 

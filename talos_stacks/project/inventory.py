@@ -3,11 +3,11 @@
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.core import limits
 
-Record: TypeAlias = Mapping[str, Any]
+type Record = Mapping[str, Any]
 """One machine, as `discover --output json` prints it."""
 DISK_FIELDS: Mapping[str, type] = {
     **dict.fromkeys(("device", "model", "serial", "wwid", "uuid", "busPath", "transport", "modalias"), str),

@@ -63,7 +63,7 @@ def read_lock(project: Path) -> ProjectLock | None:
     """Return the project's lock, or None if it has no lock file. Raises FindingsError if the file is invalid."""
     try:
         values = json.loads(limits.read_text(project / LOCK_FILE))
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         raise _invalid(f"cannot be read: {error.strerror}") from None

@@ -264,9 +264,9 @@ def _has_cluster(project: Path, stack: str) -> bool:
     try:
         values = load((project / f"Pulumi.{stack}.yaml").read_text(encoding="utf-8-sig"))[0]
         return any(str(key).rpartition(":")[2] == "cluster" for key in values["config"])
-    except (ConfigError, UnicodeDecodeError):
+    except ConfigError, UnicodeDecodeError:
         return True
-    except (OSError, LookupError, TypeError):
+    except OSError, LookupError, TypeError:
         return False
 
 
@@ -279,7 +279,7 @@ def _changes_only(old: bytes, edited: bytes, line: bytes) -> bool:
     try:
         before, after, setting = (load(text.decode("utf-8-sig")) for text in (old, edited, line))
         return after == [{**before[0], **setting[0]}, *before[1:]]
-    except (ConfigError, UnicodeDecodeError, LookupError, TypeError):
+    except ConfigError, UnicodeDecodeError, LookupError, TypeError:
         return False
 
 

@@ -44,7 +44,7 @@ def read_secret_file(value: str, project: Path) -> str | None:
         plaintext = pyrage.decrypt(encrypted, [pyrage.x25519.Identity.from_str(identity)]).decode()
     except OSError as error:
         problem = f"cannot be read: {error.strerror}" if error.strerror else "is damaged"
-    except (pyrage.DecryptError, pyrage.IdentityError, UnicodeDecodeError):
+    except pyrage.DecryptError, pyrage.IdentityError, UnicodeDecodeError:
         problem = "is damaged, or is encrypted with another key"
     else:
         add_secrets([plaintext])

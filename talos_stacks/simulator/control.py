@@ -8,13 +8,13 @@ import os
 import socket
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 SOCKET_VARIABLE = "LAB_SOCKET"
 TIMEOUT = 60.0
 """Seconds to wait for a response."""
 
-ActiveFaults: TypeAlias = "Mapping[str, Mapping[str, Any]]"
+type ActiveFaults = Mapping[str, Mapping[str, Any]]
 """The arguments of each active fault, by fault name."""
 
 

@@ -208,7 +208,7 @@ class Journal:
         path.touch(mode=0o600)
         self._file: IO[str] | None = path.open("a", encoding="utf-8")
 
-    def __enter__(self) -> "Journal":
+    def __enter__(self) -> Journal:
         return self
 
     def __exit__(self, *_: object) -> None:

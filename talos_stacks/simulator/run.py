@@ -122,7 +122,7 @@ class Run:
         """Return the contents of run.json, such as the PID and the start-up settings, or {} if there is no lab."""
         try:
             settings = json.loads((self.folder / SETTINGS_FILE).read_text(encoding="utf-8"))
-        except (OSError, ValueError, RecursionError):
+        except OSError, ValueError, RecursionError:
             return {}
         return settings if isinstance(settings, dict) else {}
 

@@ -145,7 +145,7 @@ class StackFile:
     """The raw foundation, which a stack may have with or without a cluster."""
 
     @property
-    def deploy_order(self) -> "tuple[StackFile, ...]":
+    def deploy_order(self) -> tuple[StackFile, ...]:
         """The stacks to deploy, in order: the foundation's stack if it is a separate one, then this stack."""
         name = str(mapping(self.cluster.get("platform")).get("foundation") or self.name)
         return (self,) if name == self.name else (read(name, self.path.parent), self)
@@ -318,7 +318,7 @@ class StackFile:
         yield from ((vip, KUBERNETES_API_PORT) for vip in self.vips if parse_address(vip))
         yield from ((address, self.endpoint_port) for address in self.load_balancers)
 
-    def hardware(self, upcoming: "StackFile | None" = None) -> list[dict[str, Any]]:
+    def hardware(self, upcoming: StackFile | None = None) -> list[dict[str, Any]]:
         """Return the bare-metal machines, which exist before any update. Other platforms create their own.
 
         The machines also have the data disks that ``upcoming``, a later version of the stack, adds to them.

@@ -72,7 +72,7 @@ class AppliedConfig:
     resource: StateResource = field(default=_NO_RESOURCE, repr=False, compare=False)
 
     @classmethod
-    def of(cls, resource: StateResource) -> "AppliedConfig":
+    def of(cls, resource: StateResource) -> AppliedConfig:
         address = _string(resource.input("node"))
         text = sent_config(resource.inputs, resource.outputs)
         timeout = _string((resource.input("timeouts") or {}).get("update"))
@@ -254,7 +254,7 @@ class DeployedState:
     """Whether a state migration has just renewed a client certificate."""
 
     @classmethod
-    def of(cls, state: StateIndex, platform: StateIndex | None = None) -> "DeployedState":
+    def of(cls, state: StateIndex, platform: StateIndex | None = None) -> DeployedState:
         """Read a state. ``platform`` is that of ``Cluster``, if ``state`` has only ``BringUp`` and its children."""
         resources = platform or state
         state = state.cluster
@@ -324,7 +324,7 @@ class DeployedState:
             is_from_pki=is_from_pki,
         )
 
-    def with_import_of(self, topology: Topology, *, is_pki: bool = False) -> "DeployedState":
+    def with_import_of(self, topology: Topology, *, is_pki: bool = False) -> DeployedState:
         """Return this state, with imported secrets if the stack file imports them. ``is_pki`` describes their source.
 
         What the state says about its secrets overrides the source, which the user may have changed or deleted since.

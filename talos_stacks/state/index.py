@@ -29,7 +29,7 @@ class StateIndex:
                 self._recorded.setdefault(key, {})[resource.name] = resource
 
     @classmethod
-    def of_deployment(cls, deployment: Mapping[str, Any]) -> "StateIndex":
+    def of_deployment(cls, deployment: Mapping[str, Any]) -> StateIndex:
         return cls(deployment.get("resources") or ())
 
     def __iter__(self) -> Iterator[StateResource]:
@@ -54,11 +54,11 @@ class StateIndex:
         """Return the revealed outputs of the only resource of a type, or nothing if there is none."""
         return reveal(resource.outputs) if (resource := self.only(kind)) else {}
 
-    def of_package(self, package: str) -> "StateIndex":
+    def of_package(self, package: str) -> StateIndex:
         return self._where(lambda resource: resource.package == package)
 
     @cached_property
-    def cluster(self) -> "StateIndex":
+    def cluster(self) -> StateIndex:
         """The state without what a program has declared beside its ``Cluster``, such as other Talos resources."""
         if (component := self.only(tokens.CLUSTER)) is None:
             return self
@@ -103,7 +103,7 @@ class StateIndex:
         removed = {resource.urn for resource in self if is_removed(resource)}
         return [_without_dependencies(entry, removed) for entry in self.entries if entry["urn"] not in removed]
 
-    def _where(self, is_kept: Callable[[StateResource], bool]) -> "StateIndex":
+    def _where(self, is_kept: Callable[[StateResource], bool]) -> StateIndex:
         return StateIndex(entry for entry, resource in zip(self.entries, self, strict=True) if is_kept(resource))
 
 

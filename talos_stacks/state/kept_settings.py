@@ -2,7 +2,7 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig import NodeFacts, Patch, Plan
@@ -18,12 +18,11 @@ from talos_stacks.topology.node import Platform
 if TYPE_CHECKING:
     from talos_stacks.state.deployed import AppliedConfig, DeployedState
 
-P = TypeVar("P", bound=Plan)
 _LABEL = "topology.kubernetes.io/zone"
 _LABEL_PATCH = "all/42-zone."
 
 
-def with_machine_zones(topology: Topology, state: "DeployedState") -> Topology:
+def with_machine_zones(topology: Topology, state: DeployedState) -> Topology:
     """Return a topology whose rollout order knows where the machines are."""
     zones = {}
     for node in topology.nodes:
@@ -32,7 +31,7 @@ def with_machine_zones(topology: Topology, state: "DeployedState") -> Topology:
     return topology.with_machine_zones(zones) if zones else topology
 
 
-def in_machine_zones(plan: P, state: "DeployedState") -> P:
+def in_machine_zones[P: Plan](plan: P, state: DeployedState) -> P:
     """Return a plan in which no node gets the label of a zone that its machine is not in.
 
     A node that has such a label already keeps it, because volumes and pods may be bound to it. So does a node that is
@@ -49,7 +48,7 @@ def in_machine_zones(plan: P, state: "DeployedState") -> P:
     return replace(plan, topology=topology, patches=patches)
 
 
-def keeps_label(node: Node, applied: "AppliedConfig | None") -> bool:
+def keeps_label(node: Node, applied: AppliedConfig | None) -> bool:
     """Return whether a node has its zone in the stack file as a label, wherever its machine is."""
     if applied is None:
         return node.is_imported
@@ -62,7 +61,7 @@ def _relabeled(patch: Patch, old: str, new: str) -> Patch:
     return replace(patch, text=patch.text.replace(old, new))
 
 
-def on_machine_platforms(plan: P, state: "DeployedState", replaced: Collection[str] = ()) -> P:
+def on_machine_platforms[P: Plan](plan: P, state: DeployedState, replaced: Collection[str] = ()) -> P:
     """Return a plan in which each node has the boot image and the installer of its machine's Talos platform.
 
     The ``replaced`` nodes get new machines in this update.
@@ -83,7 +82,7 @@ def on_machine_platforms(plan: P, state: "DeployedState", replaced: Collection[s
     return replace(plan, topology=topology, patches=patches)
 
 
-def _running_platform(settings: Platform, state: "DeployedState", name: str) -> str:
+def _running_platform(settings: Platform, state: DeployedState, name: str) -> str:
     """The installer comes before the boot image, because an upgrade may have changed the platform."""
     installer = FactoryInstaller.parse(state.nodes[name].images.installer) if name in state.configured else None
     for evidence in (installer.name if installer else "", state.boot_images[name]):
@@ -93,8 +92,8 @@ def _running_platform(settings: Platform, state: "DeployedState", name: str) -> 
     return settings.image_platform
 
 
-def with_kept_behavior(
-    plan: P, state: "DeployedState", exempt: Mapping[str, Collection[str]] | None = None
+def with_kept_behavior[P: Plan](
+    plan: P, state: DeployedState, exempt: Mapping[str, Collection[str]] | None = None
 ) -> tuple[P, dict[str, list[str]]]:
     """Return the plan with the patches that keep old behavior, and the nodes that get each, by the id of the change.
 
@@ -113,7 +112,7 @@ def with_kept_behavior(
     return plan, kept
 
 
-def is_upgraded_to(topology: Topology, state: "DeployedState", node: Node, talos: Contract) -> bool:
+def is_upgraded_to(topology: Topology, state: DeployedState, node: Node, talos: Contract) -> bool:
     """Return whether a node has yet to get a Talos minor version that the stack file asks for."""
     installed = state.releases.get(node.name)
     running = parse_tag(installed.version) if installed and topology.installs(node) else None
@@ -126,7 +125,7 @@ def waivable_finding(topology: Topology, node: Node, check: str, value: str = ""
     return replace(finding, location=replace(finding.location, nodes=(node.name,)), check=check, value=value)
 
 
-def _candidates(plan: Plan, state: "DeployedState", talos: Contract, row: VersionChange) -> list[Node]:
+def _candidates(plan: Plan, state: DeployedState, talos: Contract, row: VersionChange) -> list[Node]:
     """Return the nodes that have kept the behavior or are being upgraded, and new nodes if all others keep it."""
     topology, recorded = plan.topology, state.record.kept.get(row.id, ())
     nodes = [node for node in topology.nodes if node.name in plan.patches and topology.talos_of(node).contract >= talos]

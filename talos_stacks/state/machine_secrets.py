@@ -84,7 +84,7 @@ class DeployedSecrets:
     """The etcd CAs that rotations have replaced. Older snapshots are encrypted to keys that derive from them."""
 
     @classmethod
-    def of(cls, state: StateIndex) -> "DeployedSecrets":
+    def of(cls, state: StateIndex) -> DeployedSecrets:
         """Read a state that has the secrets. Damage raises ConfigError, KeyError, TypeError or ValueError."""
         outputs = state.outputs(tokens.SECRETS)
         rotated = RotationState(state.outputs(tokens.ROTATED_SECRETS), state.outputs(tokens.ROTATION))
@@ -94,7 +94,7 @@ class DeployedSecrets:
         return cls(bundle, credentials, stored.crt, rotated.candidate_credentials, tuple(rotated.etcd_cas[:-1]))
 
     @classmethod
-    def of_bundle(cls, bundle: Bundle) -> "DeployedSecrets":
+    def of_bundle(cls, bundle: Bundle) -> DeployedSecrets:
         """Return secrets that no state has yet."""
         return cls(bundle, _new_credentials(bundle))
 

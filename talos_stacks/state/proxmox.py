@@ -114,7 +114,7 @@ class VmMigration:
     is_live: bool
 
     @classmethod
-    def of(cls, outputs: Mapping[str, Any], inputs: Mapping[str, Any]) -> "VmMigration | None":
+    def of(cls, outputs: Mapping[str, Any], inputs: Mapping[str, Any]) -> VmMigration | None:
         """Return the migration that a VM's new inputs ask for, if any.
 
         The provider reads ``reboot`` only when it creates a VM. In an update, the program sets it if the VM must be off

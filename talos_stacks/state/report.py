@@ -179,7 +179,7 @@ class ReportFile:
             for line in lines:
                 _merge(values, json.loads(line))
             report: ProgramReport = _decode(ProgramReport, values)
-        except (ValueError, LookupError):
+        except ValueError, LookupError:
             raise ReportError(f"the report of the Pulumi program has an unknown format; {_HINT}") from None
         return report
 

@@ -122,7 +122,7 @@ class StateResource:
     was_modified: bool = False
 
     @classmethod
-    def of(cls, entry: Resource) -> "StateResource":
+    def of(cls, entry: Resource) -> StateResource:
         sources, ignored = entry.get("propertyDependencies") or {}, entry.get("ignoreChanges") or ()
         return cls(
             urn=entry.get("urn", ""),
@@ -204,7 +204,7 @@ class StateResource:
         """Return an output with its secrets revealed, or None."""
         return reveal(self.outputs.get(name))
 
-    def is_older_than(self, other: "StateResource") -> bool:
+    def is_older_than(self, other: StateResource) -> bool:
         if not self.created or not other.created:
             return False
         return datetime.fromisoformat(self.created) < datetime.fromisoformat(other.created)

@@ -42,7 +42,7 @@ class ChangeRecord:
     """The nodes that keep the old behavior, by the id of a Talos version's change."""
 
     @classmethod
-    def of(cls, state: StateIndex) -> "ChangeRecord":
+    def of(cls, state: StateIndex) -> ChangeRecord:
         """Read a state. Without its key, there are no earlier values."""
         outputs = state.cluster.outputs(tokens.MACHINE_SECRETS)
         return cls(
@@ -60,11 +60,11 @@ class ChangeRecord:
         """Return whether a change of a subject to this value is a revert."""
         return _digest(value) in self.earlier.get(subject, ())
 
-    def with_earlier(self, subject: str, value: object) -> "ChangeRecord":
+    def with_earlier(self, subject: str, value: object) -> ChangeRecord:
         digests = sorted({*self.earlier.get(subject, ()), _digest(value)})
         return replace(self, earlier={**self.earlier, subject: digests})
 
-    def without(self, subject: str) -> "ChangeRecord":
+    def without(self, subject: str) -> ChangeRecord:
         """Return a record in which a subject has no way back."""
         return replace(self, earlier={name: digests for name, digests in self.earlier.items() if name != subject})
 
@@ -95,7 +95,7 @@ class Targets:
         """A new node has empty targets, because nothing of its first config can be undone."""
         return not (self.configs or self.is_leaving)
 
-    def adding(self, config: str, address: str = "") -> "Targets":
+    def adding(self, config: str, address: str = "") -> Targets:
         configs = [*(earlier for earlier in self.configs if earlier != config), config]
         addresses = list(self.addresses)
         if address and address not in addresses:
@@ -128,7 +128,7 @@ class BegunUpdate:
     """Whether the last update may have failed for a manifest's workload, after it had stored its end."""
 
     @classmethod
-    def of(cls, state: StateIndex) -> "BegunUpdate":
+    def of(cls, state: StateIndex) -> BegunUpdate:
         """Read a state. Without its key, there are no targets."""
         stored = state.cluster.outputs(tokens.MACHINE_SECRETS).get(TARGETS)
         unchecked = _finished(state).get("unchecked") or ()
@@ -139,7 +139,7 @@ class BegunUpdate:
         update = cls(targets, is_unfinished, growing, had_manifest_entries=HAD_ENTRIES in _finished(state))
         return update if is_unfinished else update.only(unchecked)
 
-    def only(self, names: Collection[str]) -> "BegunUpdate":
+    def only(self, names: Collection[str]) -> BegunUpdate:
         return replace(self, targets={name: targets for name, targets in self.targets.items() if name in names})
 
     @property

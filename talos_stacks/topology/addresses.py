@@ -1,7 +1,5 @@
 """Special-purpose IP ranges that nodes, pods and services cannot use, and the endpoint of an API."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 

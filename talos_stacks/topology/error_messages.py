@@ -1,7 +1,5 @@
 """Convert pydantic errors to findings. Pydantic's own wording is never shown to users."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence

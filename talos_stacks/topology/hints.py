@@ -202,7 +202,7 @@ class _Level:
         is_camel_case = not key.islower()
         return is_camel_case or value is None or self.tree.keys[key].resembles(value)
 
-    def children(self) -> Iterator["_Level"]:
+    def children(self) -> Iterator[_Level]:
         return (_Level((*self.path, key), tree, item) for key, tree, item in self.tree.children(self.value))
 
 

@@ -1,7 +1,5 @@
 """Look up fields, valid keys and example values in the topology models, and the keys at each depth."""
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field

@@ -1,11 +1,9 @@
 """The cluster's networks: IP families, subnets, the VIP, the CNI, and the settings that a zone can override."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_network
-from typing import Annotated, Any, Literal, TypeVar
+from typing import Annotated, Any, Literal
 from urllib.parse import urlsplit
 
 from pydantic import AfterValidator, Field, model_validator
@@ -30,8 +28,6 @@ from talos_stacks.topology.types import (
 )
 from talos_stacks.topology.unknown_values import OutputKind
 
-T = TypeVar("T", IPv4Address | IPv6Address, IPv4Network | IPv6Network)
-
 _REGISTRY = r"(?!index\.docker\.io$)(\*|[a-z0-9]([a-z0-9.-]*[a-z0-9])?(:[0-9]{1,5})?)"
 _REGISTRY_HINT = "use the name as it appears in image references, such as docker.io"
 
@@ -42,7 +38,7 @@ DEFAULT_SUBNETS = {
 """Talos's defaults, by IP version."""
 
 
-def _one_per_family(values: tuple[T, ...]) -> tuple[T, ...]:
+def _one_per_family[T: (IPv4Address | IPv6Address, IPv4Network | IPv6Network)](values: tuple[T, ...]) -> tuple[T, ...]:
     """Reject an empty list, and two values of the same IP family."""
     hint = "use one value, or one IPv4 and one IPv6 value"
     if not values:

@@ -15,7 +15,7 @@ from talos_stacks.topology.role import ROLES, MachineType, Role, RoleName
 from talos_stacks.topology.types import Domain, Flag, Interface, Name
 
 
-def _server_name(node: "Node", topology: Any) -> list[str]:
+def _server_name(node: Node, topology: Any) -> list[str]:
     """A cloud allows two servers of one name, but its cloud controller manager then finds neither."""
     return [f"{node.name} in {scope}"] if (scope := topology.platform.server_scope) else []
 

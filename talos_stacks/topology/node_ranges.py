@@ -149,7 +149,7 @@ def _increment(value: Any, offset: int) -> Any:
     try:
         address, slash, prefix = str(value).partition("/")
         return f"{ip_address(address) + offset}{slash}{prefix}"
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return value
 
 

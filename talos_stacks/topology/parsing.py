@@ -1,10 +1,8 @@
 """Parse a raw section of a stack file into its model and run rules on it. Validation continues after an error."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, ValidationError
 from pydantic_core import ErrorDetails
@@ -20,7 +18,6 @@ _DROP = object()
 """A replacement that removes the entry."""
 _MISSING = object()
 
-M = TypeVar("M", bound=BaseModel)
 # Each round removes the values that the previous round found invalid. Two or three rounds are typical.
 _MAX_ROUNDS = 20
 
@@ -110,7 +107,7 @@ def _with_replacement(container: object, loc: Path, replacement: object) -> obje
     return container
 
 
-def parse(draft: Draft, model_class: type[M]) -> tuple[list[Finding], M | None]:
+def parse[M: BaseModel](draft: Draft, model_class: type[M]) -> tuple[list[Finding], M | None]:
     """Return the errors in single values and, if possible, the model of the file without those values."""
     errors: list[Finding] = []
     context = {"roles": sorted(draft.keys(("roles",)))}
@@ -125,7 +122,7 @@ def parse(draft: Draft, model_class: type[M]) -> tuple[list[Finding], M | None]:
     return errors, None
 
 
-def run_rules(
+def run_rules[M: BaseModel](
     rules: Iterable[Rule[M]], model: M, draft: Draft, is_uncertain: Callable[[Finding], bool] = lambda _: False
 ) -> tuple[list[Finding], list[Finding]]:
     """Run rules and return their errors and warnings, skipping those that depend on an invalid or unknown value."""
@@ -178,7 +175,7 @@ def _loc(error: ErrorDetails) -> Path:
     return loc[:-1] if loc[-1:] == ("[key]",) and error["type"] != "extra_forbidden" else loc
 
 
-def _run_rule(rule: Rule[M], model: M, draft: Draft) -> Iterator[Finding]:
+def _run_rule[M: BaseModel](rule: Rule[M], model: M, draft: Draft) -> Iterator[Finding]:
     if any(draft.invalidates(pattern) for pattern in rule.reads):
         return
     for finding in rule.check(model):

@@ -95,7 +95,7 @@ MACHINE_SECRETS_KEY = "machineSecrets"
 """The stack secret that holds a whole secrets.yaml. `secrets.importFrom` can name it in place of a file."""
 
 
-def _imported_file(secrets: "Secrets", _: object) -> list[str]:
+def _imported_file(secrets: Secrets, _: object) -> list[str]:
     """Each stack has a secret `machineSecrets` of its own."""
     source = secrets.import_from
     return [normpath(source)] if source and source != MACHINE_SECRETS_KEY else []

@@ -1,7 +1,5 @@
 """The topology: the complete desired state of one cluster, as one frozen value."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network

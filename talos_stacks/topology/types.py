@@ -1,11 +1,9 @@
 """Annotated types for single values. Each parses raw text into an address, network or name, or rejects it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any
 from urllib.parse import SplitResult, urlsplit
 
 from pydantic import (
@@ -28,7 +26,6 @@ from talos_stacks.topology.addresses import Endpoint, is_unassignable
 from talos_stacks.topology.model import reject
 from talos_stacks.topology.unknown_values import OutputKind
 
-T = TypeVar("T")
 LABEL = r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?"
 DOMAIN = rf"{LABEL}(\.{LABEL})*"
 
@@ -275,7 +272,7 @@ def _as_list(raw: object) -> object:
     return raw if isinstance(raw, list | tuple) else [raw]
 
 
-def distinct(values: tuple[T, ...]) -> tuple[T, ...]:
+def distinct[T](values: tuple[T, ...]) -> tuple[T, ...]:
     """Reject a list with a duplicate value, because most Talos lists would keep both."""
     duplicate = next((value for index, value in enumerate(values) if value in values[:index]), None)
     if duplicate is not None:
@@ -288,7 +285,7 @@ def sorted_tuple(values: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(sorted(values))
 
 
-def typed(parse: Callable[[object], T], example: str = "", pattern: str = "", **schema: Any) -> Any:
+def typed[T](parse: Callable[[object], T], example: str = "", pattern: str = "", **schema: Any) -> Any:
     """Return the annotations for a value type: its parser and its JSON schema."""
     examples = {"examples": [example]} if example else {}
     form = {"pattern": f"^{pattern}$"} if pattern else {}

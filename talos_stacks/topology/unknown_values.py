@@ -9,11 +9,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
-from typing import TypeVar
 
 from talos_stacks.findings import Finding, Path, format_path
-
-F = TypeVar("F", bound=Finding | str)
 
 
 class OutputKind(Enum):
@@ -46,7 +43,7 @@ class UnknownValues:
         return bool(self.paths)
 
     @cached_property
-    def invented(self) -> "UnknownValues":
+    def invented(self) -> UnknownValues:
         """The same values, recognized only by substitutes that never were real. Nothing may connect to those."""
         return UnknownValues(self.paths, frozenset(self.invented_texts), self.invented_texts)
 
@@ -69,7 +66,7 @@ class UnknownValues:
                 return True
         return self.is_in(finding)
 
-    def certain(self, findings: Iterable[F]) -> list[F]:
+    def certain[F: Finding | str](self, findings: Iterable[F]) -> list[F]:
         return [finding for finding in findings if not self.affects(finding)]
 
     def mask(self, text: str) -> str:

@@ -63,7 +63,7 @@ class Site:
         self._checked = 0
 
     @contextmanager
-    def running(self) -> Iterator["Site"]:
+    def running(self) -> Iterator[Site]:
         """Deploy the clusters, and stop the lab when the block ends."""
         with pytest.MonkeyPatch.context() as patch:
             for name, value in self.variables.items():

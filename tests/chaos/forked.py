@@ -44,7 +44,7 @@ class ForkedCluster(Cluster):
         self.save()
 
     @contextlib.contextmanager
-    def deployed(self) -> Iterator["ForkedCluster"]:
+    def deployed(self) -> Iterator[ForkedCluster]:
         """Deploy the cluster, and record it as up to date."""
         with contextlib.ExitStack() as stack:
             with self.confirming():  # with imported secrets, the machines might already run the cluster

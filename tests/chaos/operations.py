@@ -142,7 +142,7 @@ class Files:
     patches: Mapping[Path, str]
 
     @classmethod
-    def of(cls, cluster: Cluster) -> "Files":
+    def of(cls, cluster: Cluster) -> Files:
         return cls(copy.deepcopy(cluster.topology), {file: file.read_text() for file in _patch_files(cluster)})
 
 

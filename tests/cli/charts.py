@@ -27,7 +27,7 @@ class Charts:
         self._server = ThreadingHTTPServer(("127.0.0.1", 0), partial(_QuietHandler, directory=str(folder)))
         self.url = f"http://127.0.0.1:{self._server.server_port}"
 
-    def __enter__(self) -> "Charts":
+    def __enter__(self) -> Charts:
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
         return self
 

@@ -19,7 +19,7 @@ CONFIG = "version: v1alpha1\nmachine: {{type: worker, network: {{hostname: {}}}}
 def test_any_wrong_machine_stops_the_rebuild(monkeypatch, hostname, cluster, reason):
     nodes = [SimpleNamespace(name=name, address="192.0.2.1", retire=False) for name in "ab"]
     texts = [CONFIG.format("a", "prod"), CONFIG.format(hostname, cluster)]
-    monkeypatch.setattr(rebuild, "fetch_configs", lambda *_: list(map(RunningConfig, nodes, texts)))
+    monkeypatch.setattr(rebuild, "fetch_configs", lambda *_: list(map(RunningConfig, nodes, texts, strict=False)))
     topology = SimpleNamespace(controlplanes=(), workers=nodes, retiring=())
     roster = Roster({name: (MachineIdentity("prod", name, "worker"),) for name in "ab"})
     with pytest.raises(CliError, match=reason):

@@ -77,7 +77,7 @@ def _run_stack(
     outputs: Callable[[str, str], Inputs],
     *,
     preview: bool = False,
-) -> "Mocks":
+) -> Mocks:
     present = {key: part for key, part in parts.items() if part is not None}
     return run_program(
         standard_program,
@@ -103,10 +103,10 @@ def run_program(
     project: str = "talos-stacks",
     stack: str = "lab",
     preview: bool = False,
-    engine: Callable[["Mocks"], "RecordingMonitor"] | None = None,
+    engine: Callable[[Mocks], RecordingMonitor] | None = None,
     talos: Callable[[Any], MachineReport] = adopted_server,
     has_endpoint: bool = False,
-) -> "Mocks":
+) -> Mocks:
     """Run any program. The keys of ``config`` and ``secrets`` include their namespace.
 
     ``talos`` returns what a node reports about its machine. The endpoint is queried only with ``has_endpoint``.

@@ -15,7 +15,7 @@ class Difference:
 
     def covers(self, recording: str, call: str, path: str) -> bool:
         """Return whether a fact that differs is this difference."""
-        return all(map(fnmatchcase, (recording, call, path), (self.recording, self.call, self.path)))
+        return all(map(fnmatchcase, (recording, call, path), (self.recording, self.call, self.path), strict=False))
 
 
 _CONTAINER_MODE = (

@@ -28,7 +28,7 @@ def untuned_garbage_collector(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(entrypoint, "tune_garbage_collector", lambda: None)
 
 
-def run_python(*arguments: str, redirection: str = "") -> "subprocess.CompletedProcess[str]":
+def run_python(*arguments: str, redirection: str = "") -> subprocess.CompletedProcess[str]:
     """Run the interpreter from a shell, so that its streams can be closed."""
     shell = f'set -o pipefail; "$0" "$@" {redirection}'
     command = ["bash", "-c", shell, sys.executable, *arguments]

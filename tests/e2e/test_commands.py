@@ -29,7 +29,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
         yield rehearsal
 
 
-def run_cli(lab: Rehearsal, *arguments: str) -> "subprocess.CompletedProcess[str]":
+def run_cli(lab: Rehearsal, *arguments: str) -> subprocess.CompletedProcess[str]:
     result = lab.cli_result(*arguments)
     assert "Traceback" not in result.stderr
     return result

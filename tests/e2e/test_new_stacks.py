@@ -66,7 +66,7 @@ def test_printed_steps_lead_to_the_cluster_in_the_guide(
 
 @pytest.mark.parametrize(("platform", "answers"), VARIANTS.values(), ids=VARIANTS)
 def test_rehearsal_has_no_warning(platform: str, answers: dict[str, str], tmp_path: Path) -> None:
-    def run(*words: str) -> "subprocess.CompletedProcess[str]":
+    def run(*words: str) -> subprocess.CompletedProcess[str]:
         command = [sys.executable, "-m", "talos_stacks.cli", *words]
         environment = {**os.environ, "LAB_HOME": str(tmp_path / "lab")}
         return subprocess.run(

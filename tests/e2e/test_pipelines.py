@@ -50,7 +50,7 @@ EXPOSED: list[tuple[str, bytes]] = []
 
 def run_job(
     lab: Rehearsal, folder: Path, *arguments: str, host: str = "github"
-) -> "tuple[subprocess.CompletedProcess[str], dict[str, Any]]":
+) -> tuple[subprocess.CompletedProcess[str], dict[str, Any]]:
     """Run a job in the lab. Return its result, and the comments and issues that it wrote."""
     runner = f"cd {lab.project} && PYTHONPATH={CHECKOUT} exec {sys.executable} -m tests.e2e.support.pipeline"
     command = f"{runner} {folder / 'texts.json'} {host} {shlex.join(arguments)}"

@@ -112,7 +112,7 @@ def test_vms_are_resized_zone_by_zone(tmp_path) -> None:
 
 @pytest.mark.exhaustive
 def test_killed_soak_is_repeated_and_stops_the_rollout_if_the_node_crashes(rehearsal: Rehearsal) -> None:
-    def until_soak(command: tuple[str, ...]) -> "subprocess.Popen[str]":
+    def until_soak(command: tuple[str, ...]) -> subprocess.Popen[str]:
         options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True, "start_new_session": True}
         process = rehearsal.spawn(*command, **options)
         assert any("b1 (" in line and "waiting for the soak" in line for line in process.stdout)

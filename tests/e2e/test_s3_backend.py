@@ -73,7 +73,7 @@ def _server_command(folder: Path) -> list[str]:
     return [str(ensure_tool(VERSITYGW)), "posix", *options]
 
 
-def bucket(stored: Rehearsal, *arguments: str) -> "subprocess.CompletedProcess[str]":
+def bucket(stored: Rehearsal, *arguments: str) -> subprocess.CompletedProcess[str]:
     return stored.execute(sys.executable, "-m", "tests.e2e.support.bucket", *arguments)
 
 

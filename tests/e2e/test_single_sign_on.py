@@ -66,15 +66,15 @@ class Person:
     def talosconfig(self) -> Path:
         return self.home / "talosconfig"
 
-    def run(self, *command: str) -> "subprocess.CompletedProcess[str]":
+    def run(self, *command: str) -> subprocess.CompletedProcess[str]:
         path = os.pathsep.join([str(self.home), str(Path(KUBECTL).parent), os.defpath])
         files = (f"KUBECONFIG={self.home / 'kubeconfig'}", f"TALOSCONFIG={self.talosconfig}")
         return self.lab.execute("env", f"PATH={path}", f"HOME={self.home}", *files, *command)
 
-    def login(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    def login(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         return self.run(sys.executable, "-m", "talos_stacks.cli", "login", *arguments)
 
-    def talosctl(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    def talosctl(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         return self.run(TALOSCTL, *arguments)
 
 
@@ -119,12 +119,12 @@ def people(tmp_path_factory: pytest.TempPathFactory, cluster: Rehearsal, provide
     return people
 
 
-def output_of(result: "subprocess.CompletedProcess[str]") -> str:
+def output_of(result: subprocess.CompletedProcess[str]) -> str:
     assert result.returncode == 0, result.stderr
     return result.stdout
 
 
-def error_of(result: "subprocess.CompletedProcess[str]") -> str:
+def error_of(result: subprocess.CompletedProcess[str]) -> str:
     assert result.returncode != 0, result.stdout
     return result.stderr
 

@@ -63,7 +63,7 @@ class Terminal:
         return self._check(screen)
 
     @contextmanager
-    def _start(self, words: list[str], screen: Screen) -> Iterator["subprocess.Popen[bytes]"]:
+    def _start(self, words: list[str], screen: Screen) -> Iterator[subprocess.Popen[bytes]]:
         with subprocess.Popen(
             words,
             cwd=self.directory,

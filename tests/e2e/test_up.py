@@ -28,9 +28,7 @@ def cluster(rehearsal: Rehearsal, monkeypatch: pytest.MonkeyPatch) -> Rehearsal:
 
 
 @contextmanager
-def waiting_for_worker(
-    cluster: Rehearsal, *arguments: str, until: str = "waiting"
-) -> Iterator["subprocess.Popen[str]"]:
+def waiting_for_worker(cluster: Rehearsal, *arguments: str, until: str = "waiting") -> Iterator[subprocess.Popen[str]]:
     """Start an update in its own process group, and read its output until a word of the worker's progress."""
     command = ["env", "--default-signal=INT", sys.executable, "-m", "talos_stacks.cli", *arguments, "--yes"]
     streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}

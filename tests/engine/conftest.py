@@ -32,10 +32,10 @@ def update_pid():
 
 
 @pytest.fixture
-def program(tmp_path: Path, engine: Path) -> Callable[[str], Callable[..., "subprocess.CompletedProcess[str]"]]:
+def program(tmp_path: Path, engine: Path) -> Callable[[str], Callable[..., subprocess.CompletedProcess[str]]]:
     """Return a factory for a Pulumi project with the given program, which runs on the fallback language host."""
 
-    def make(text: str) -> Callable[..., "subprocess.CompletedProcess[str]"]:
+    def make(text: str) -> Callable[..., subprocess.CompletedProcess[str]]:
         folder = tmp_path / "program"
         for name in ("state", "home", "bin"):
             (folder / name).mkdir(parents=True, exist_ok=True)
@@ -54,7 +54,7 @@ def program(tmp_path: Path, engine: Path) -> Callable[[str], Callable[..., "subp
             "PULUMI_SKIP_UPDATE_CHECK": "true",
         }
 
-        def pulumi(*arguments: str) -> "subprocess.CompletedProcess[str]":
+        def pulumi(*arguments: str) -> subprocess.CompletedProcess[str]:
             return subprocess.run(
                 [engine, *arguments], cwd=folder, env=environment, capture_output=True, text=True, timeout=300
             )

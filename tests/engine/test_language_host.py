@@ -48,7 +48,7 @@ pulumi.Stash("second", input="two")
 """
 
 
-def ok(result: "subprocess.CompletedProcess[str]") -> str:
+def ok(result: subprocess.CompletedProcess[str]) -> str:
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout
 

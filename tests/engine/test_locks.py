@@ -24,7 +24,7 @@ with hold(Path(sys.argv[1])):
 
 
 @contextmanager
-def holder(path: Path) -> Iterator["subprocess.Popen[str]"]:
+def holder(path: Path) -> Iterator[subprocess.Popen[str]]:
     """Start a process that holds the lock until it reads a line."""
     command = [sys.executable, "-c", HOLD, str(path)]
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
@@ -35,7 +35,7 @@ def holder(path: Path) -> Iterator["subprocess.Popen[str]"]:
             process.kill()
 
 
-def release(process: "subprocess.Popen[str]") -> None:
+def release(process: subprocess.Popen[str]) -> None:
     assert process.stdin
     process.stdin.write("\n")
     process.stdin.flush()

@@ -92,7 +92,7 @@ def _known_values() -> dict[tuple[str, ...], list[Any]]:
 def _is_readable(path: Path) -> bool:
     try:
         return isinstance(cluster(path), dict)
-    except (yaml.YAMLError, KeyError, TypeError):
+    except yaml.YAMLError, KeyError, TypeError:
         return False
 
 

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 from unittest.mock import patch
 
 import pytest
@@ -31,8 +31,8 @@ COMPARED_RELEASES = tuple(str(library).removeprefix("v") for library in LIBRARIE
 EXPERIMENTS = {release: "" if uses_json_v2(release_of(release)) else "nojsonv2" for release in RELEASES}
 """The ``GOEXPERIMENT`` that gives each release the encoding/json of the Go that Talos builds it with."""
 
-Request: TypeAlias = dict[str, Any]
-Response: TypeAlias = dict[str, Any]
+type Request = dict[str, Any]
+type Response = dict[str, Any]
 
 
 @cache

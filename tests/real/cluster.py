@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import TypeVar
 
 import httpx
 
@@ -19,7 +18,6 @@ from tests.real.expectations import StepError, eventually, expect, expect_equal
 from tests.real.project import Project
 from tests.real.settings import CONTROL_PLANES, NODES, Settings
 
-T = TypeVar("T")
 ENDPOINT = "endpoint"
 _SECRETS = "/api/v1/namespaces/kube-system/secrets"
 _CALL_TIMEOUT = 30.0
@@ -42,7 +40,7 @@ class Cluster:
         credentials = read_talosconfig(self._project.talosconfig)
         return Client(self.addresses[node], credentials, name=node, timeout=_CALL_TIMEOUT, attempts=3)
 
-    async def query(self, call: Callable[[Client], Awaitable[T]], names: Sequence[str] = NODES) -> dict[str, T]:
+    async def query[T](self, call: Callable[[Client], Awaitable[T]], names: Sequence[str] = NODES) -> dict[str, T]:
         """Make one Talos API call on several nodes at once."""
 
         async def query_one(node: str) -> T:

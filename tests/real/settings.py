@@ -214,7 +214,7 @@ def _extra_keys(values: Mapping[str, str], errors: list[str]) -> dict[str, Any]:
         return {}
     try:
         keys = yaml.safe_load(Path(values["REAL_CLUSTER"]).read_text())
-    except (OSError, ValueError, yaml.YAMLError):
+    except OSError, ValueError, yaml.YAMLError:
         keys = None
     sections = ("network", "platform", "versions")
     if isinstance(keys, dict) and all(isinstance(keys.get(key, {}), dict) for key in sections):

@@ -73,7 +73,7 @@ class Trial:
     run: Callable[[], Outcome]
     effects: list[Effect]
     assumption: str = ""
-    remedy: "Trial | None" = None
+    remedy: Trial | None = None
 
     def is_assuming(self, outcome):
         return bool(self.assumption) and self.assumption in outcome.result

@@ -87,7 +87,7 @@ class _Sampler:
         self._parents: dict[int, int] = {}
         self._thread = threading.Thread(target=self._watch, daemon=True)
 
-    def __enter__(self) -> "_Sampler":
+    def __enter__(self) -> _Sampler:
         self._sample()
         self._thread.start()
         return self
@@ -118,7 +118,7 @@ class _Sampler:
                 continue
             try:
                 cpu, memory = _cpu(pid), _peak_memory(pid)
-            except (OSError, ValueError, IndexError):
+            except OSError, ValueError, IndexError:
                 continue  # it just exited
             if self._kinds.get(pid) != kind:  # a new process, or one that called exec
                 before = 0.0 if self._thread.is_alive() else cpu  # exclude CPU time from before the measurement
@@ -133,7 +133,7 @@ class _Sampler:
         for pid in running - parents.keys():
             try:
                 parents[pid] = int(_stat(pid)[1])
-            except (OSError, ValueError, IndexError):
+            except OSError, ValueError, IndexError:
                 continue  # it just exited
         self._parents = parents
         tree = [pid for pid in self._roots if pid in running]

@@ -67,7 +67,6 @@ def blocks() -> Iterator[str]:
         yield f"## {package}"
         yield _summary(import_module(package))
         values = {name: inspect.unwrap(cast(Any, value)) for name, value in exports(package).items()}
-        values.pop("annotations", None)  # from __future__
         arguments = {name for name in values if getattr(values[name], "__module__", "") == inputs.__name__}
         described = {name for name, value in values.items() if inspect.isfunction(value) or inspect.isclass(value)}
         yield table(["Name", "Description"], (_row(name, values[name]) for name in sorted(described - arguments)))

@@ -44,12 +44,12 @@ class Tree:
         self._read(paths - self._texts.keys())
         return {path: self._texts[path] for path in sorted(paths)}
 
-    def tags_since(self, old: "Tree") -> list[str]:
+    def tags_since(self, old: Tree) -> list[str]:
         """Return the version tags that lead to this one and not to ``old``, oldest first."""
         between = (f"--merged={self.commit}", f"--no-merged={old.commit}")
         return self._git("tag", "--list", "v*", "--sort=v:refname", *between).decode().split()
 
-    def commits_since(self, old: "Tree") -> dict[str, list[str]]:
+    def commits_since(self, old: Tree) -> dict[str, list[str]]:
         """Return for each file the subjects of the commits that changed it, without those backported to ``old``."""
         backported = set(self._git("log", "--format=%s", f"{self.commit}..{old.commit}").decode().splitlines())
         options = ("--reverse", "--no-renames", "--name-only", "--format=%x00%s")

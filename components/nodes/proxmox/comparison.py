@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.clients.proxmox_vm import Drive, ObservedVm, drives_in
 from talos_stacks.platforms.proxmox.vm_values import observed_machine, stored_machine
@@ -34,7 +34,6 @@ _WITHOUT_KEY = {
 """The devices that the stack file cannot describe, by their key in a VM's configuration without its number."""
 _ADD_AGAIN = "add it again in Proxmox VE afterward"
 _PCI_HINT = "to keep it, create a resource mapping and name it in the node's `pci` (docs/how-to/gpu.md)"
-T = TypeVar("T")
 
 
 def find_lost_devices(vm: ObservedVm, node: ProxmoxNode, settings: ProxmoxSettings) -> Iterator[str]:
@@ -197,7 +196,7 @@ class VmComparison:
         return replace(grown, datastore=existing.datastore and datastore, cache=existing.cache and cache)
 
 
-def _result(existing: T, stored: T, wanted: T) -> T:
+def _result[T](existing: T, stored: T, wanted: T) -> T:
     """Return a value after the update. The provider sends only what differs from the state, so any drift stays."""
     return existing if wanted == stored else wanted
 

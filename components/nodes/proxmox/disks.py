@@ -45,7 +45,7 @@ class WantedDisk:
         """Stands for the datastore and the cache mode."""
         return hashlib.sha256(f"{self.datastore} {self.cache or self.kept_cache}".encode()).hexdigest()[:4]
 
-    def keeping_cache(self, digest: str | None) -> "WantedDisk":
+    def keeping_cache(self, digest: str | None) -> WantedDisk:
         """Return the disk with the cache mode that a digest stands for. Without a key, a disk keeps its mode."""
         variants = (replace(self, kept_cache=mode) for mode in get_args(CacheMode))
         return next((disk for disk in variants if disk.digest == digest), self)

@@ -44,7 +44,7 @@ class VmChange:
     """Whether the provider changes the disks. It then detaches each one that is not among its inputs."""
 
     @classmethod
-    def of(cls, update: pulumi.ResourceHookArgs, vm: DeployedVm, shared: SharedVm | None) -> "VmChange":
+    def of(cls, update: pulumi.ResourceHookArgs, vm: DeployedVm, shared: SharedVm | None) -> VmChange:
         """Read the arguments of an update's hook. ``shared`` has the disks that change without the provider."""
         inputs = update.new_inputs or {}
         changed = {path: new for path, _, new in changed_inputs(update)}

@@ -2,7 +2,6 @@
 
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
-from typing import TypeVar
 
 import pulumi
 
@@ -16,8 +15,6 @@ from talos_stacks.topology import ProxmoxNode, ProxmoxSettings
 from .deployed import DeployedVm
 from .observations import Observations
 from .provider import API_TOKEN
-
-T = TypeVar("T")
 
 
 class Queries:
@@ -63,7 +60,7 @@ class Queries:
             return LeavingVms(proxmox_login(self._settings, token), identities)
         return None
 
-    async def ask(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
+    async def ask[T](self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
         """Run a query. If that is not possible, warn that ``subject`` was not checked, and return None."""
         try:
             return await self.require(subject, query)
@@ -71,7 +68,7 @@ class Queries:
             pulumi.log.warn(f"could not check {subject}: {error}")
             return None
 
-    async def require(self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
+    async def require[T](self, subject: str, query: Callable[[Client], Awaitable[T]]) -> T | None:
         """Run a query that a step depends on. Raises ProxmoxError. Only without an API token, warn and return None."""
         client = await self._open_client()
         if client is None:

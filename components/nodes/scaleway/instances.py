@@ -1,7 +1,6 @@
 """Ask Scaleway about the cluster's Instances, whose current settings the Pulumi state may not have."""
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import TypeVar
 
 import pulumi
 
@@ -22,10 +21,8 @@ from .changes import GB
 from .deployed import Deployed, names_by_id, plan_attachments
 from .provider import LOOKUP_TIMEOUT, instance_of, settings_of
 
-T = TypeVar("T")
 
-
-async def query(key: pulumi.Output[str], subject: str, request: Callable[[Client], Awaitable[T]]) -> T | None:
+async def query[T](key: pulumi.Output[str], subject: str, request: Callable[[Client], Awaitable[T]]) -> T | None:
     """Return the result of a request, or None if it fails."""
     secret = await key.future()
     if secret is None:  # A preview does not know a secret of the program.

@@ -169,7 +169,7 @@ def _audit_entry(
 def _user_name() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, ImportError, OSError):  # for example, a container user without a passwd entry
+    except KeyError, ImportError, OSError:  # for example, a container user without a passwd entry
         return ""
 
 

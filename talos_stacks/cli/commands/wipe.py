@@ -55,7 +55,7 @@ def run(options: Options, node_name: str, disks: Sequence[str]) -> int:
         with lock.held():
             run_async(lambda: wipe(spec, context.credentials, print_progress, plan))
             open_work = find_open_work(context)
-    except (CliError, KeyboardInterrupt):
+    except CliError, KeyboardInterrupt:
         words = ["wipe", node.name, *(plan.stable_names or disks)]
         flags = ["--talosconfig", str(options.talosconfig)] if options.talosconfig else []
         print_progress(f"to continue, run: {resume_command(context.stack, options.project, words, flags)}")

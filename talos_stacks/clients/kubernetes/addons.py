@@ -25,7 +25,7 @@ class NodeAddons:
     """There is a cloud controller manager, and it can run with these manifests alone."""
 
     @classmethod
-    def of(cls, objects: Iterable[Mapping[str, Any]]) -> "NodeAddons":
+    def of(cls, objects: Iterable[Mapping[str, Any]]) -> NodeAddons:
         """Classify the objects of Talos's bootstrap manifests, which include its own Flannel."""
         has_cni = False
         controllers: list[PodSpec] = []

@@ -115,7 +115,7 @@ class Client(JsonClient):
         self._url = url
 
     @classmethod
-    async def of_node(cls, client_pool: "ClientPool", machine: "Addressable") -> Self:
+    async def of_node(cls, client_pool: ClientPool, machine: Addressable) -> Self:
         """Return a client for a control plane's own API server. Raises TalosError and CredentialsError."""
         context = await client_pool.kubernetes_context(machine)
         return cls(client_pool.kubernetes_url(machine), context, timeout=client_pool.call_timeout)
@@ -179,6 +179,6 @@ class Client(JsonClient):
         try:
             details = (body.get("details") or {}).get("causes") or ()
             causes = [Cause(*(str(cause.get(key, "")) for key in ("reason", "field", "message"))) for cause in details]
-        except (TypeError, AttributeError):  # not a Status, for example from a load balancer
+        except TypeError, AttributeError:  # not a Status, for example from a load balancer
             causes = []
         return KubernetesError(self._url, status, message, str(body.get("reason", "")), tuple(causes))

@@ -70,7 +70,7 @@ class Controller:
     found: Object
 
     @classmethod
-    def of(cls, found: Object, group: str = "apps") -> "Controller":
+    def of(cls, found: Object, group: str = "apps") -> Controller:
         metadata = found["metadata"]
         return cls(Reference(found["kind"], metadata.get("namespace", ""), metadata.get("name", ""), group), found)
 

@@ -47,7 +47,7 @@ class Node:
     """The names of the resources that the Node offers to pods."""
 
     @classmethod
-    def of(cls, found: Mapping[str, Any]) -> "Node":
+    def of(cls, found: Mapping[str, Any]) -> Node:
         """Parse a Node object."""
         metadata, status = found["metadata"], found.get("status") or {}
         info, spec = status.get("nodeInfo") or {}, found.get("spec") or {}

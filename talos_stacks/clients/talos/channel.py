@@ -121,7 +121,7 @@ class Channel(client.Channel):
     accepted = 0
 
     @staticmethod
-    def to(host: str, port: int, context: ssl.SSLContext, *, server_name: str | None = None) -> "Channel":
+    def to(host: str, port: int, context: ssl.SSLContext, *, server_name: str | None = None) -> Channel:
         """Return a channel that verifies its server as ``server_name``, or else as ``host``."""
         config = Configuration(ssl_target_name_override=server_name)
         return Channel(host, port, ssl=context, status_details_codec=NoDetails(), config=config)

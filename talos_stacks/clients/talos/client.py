@@ -4,7 +4,7 @@ import contextlib
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from functools import partial
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from google.protobuf.empty_pb2 import Empty
 from grpclib.client import ServiceMethod
@@ -51,7 +51,6 @@ _INSTALLERS = common_pb2.ContainerdInstance(driver=common_pb2.CRI, namespace=com
 _FIRST_INSTALLER = common_pb2.ContainerdInstance(driver=common_pb2.CONTAINERD, namespace=common_pb2.NS_SYSTEM)
 _KUBERNETES_NAMESPACE = "k8s.io"
 _CONNECTION_LOST = frozenset({Code.UNAVAILABLE})
-T = TypeVar("T")
 
 
 class Client:
@@ -509,7 +508,7 @@ class Client:
         response = await self._connection.call(self._machine.EtcdAlarmDisarm, Empty(), self._timeout)
         self._connection.single(response.messages)
 
-    async def _if_etcd_runs(self, call: Awaitable[T]) -> T:
+    async def _if_etcd_runs[T](self, call: Awaitable[T]) -> T:
         """Await a call to the machine's own etcd member; raise FAILED_PRECONDITION early if etcd is not running.
 
         Talos holds such a call until its deadline. The service list is queried only when the answer is late, and only
@@ -561,7 +560,7 @@ class Client:
         request = cosi_pb2.ListRequest(namespace=namespace, type=kind)
         return [part.resource for part in await self._query_all(StateStub(self._connection.channel).List, request)]
 
-    def _require(self, value: T | None, what: str) -> T:
+    def _require[T](self, value: T | None, what: str) -> T:
         if value is None:
             raise self._connection.error(Code.INTERNAL, f"cannot decode {what}")
         return value
@@ -569,7 +568,7 @@ class Client:
     async def _collect(self, method: ServiceMethod[Request, common_pb2.Data], request: Request) -> bytes:
         return b"".join(chunk.bytes for chunk in await self._query_all(method, request))
 
-    async def _with_retries(self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = INTERRUPTED) -> T:
+    async def _with_retries[T](self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = INTERRUPTED) -> T:
         for _ in range(self._attempts - 1):
             try:
                 return await call()

@@ -3,7 +3,7 @@
 import asyncio
 import ssl
 from collections.abc import AsyncGenerator, AsyncIterable, Awaitable, Callable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from google.protobuf.message import DecodeError, Message
 from grpclib.client import ServiceMethod, Stream
@@ -15,9 +15,6 @@ from talos_stacks.clients.talos.errors import Code, RouteLostError, TalosError, 
 from talos_stacks.clients.talos.gen.common_pb2 import Data, Metadata
 from talos_stacks.clients.talos.routes import RoutedChannel
 
-T = TypeVar("T")
-Request = TypeVar("Request", bound=Message)
-Response = TypeVar("Response", bound=Message)
 _GRACE = 5.0
 """Seconds added to the deadline that Talos gets, so that the client's own deadline always passes first.
 
@@ -56,9 +53,6 @@ class _Part(Protocol):
         """The node that responded, and its error if the call was proxied."""
 
 
-PartT = TypeVar("PartT", bound=_Part)
-
-
 class Connection:
     """Makes calls over one channel, each in its own task and with a deadline in seconds."""
 
@@ -89,7 +83,9 @@ class Connection:
         """Close the connection. Calls in flight fail."""
         self.channel.close()
 
-    async def call(self, method: ServiceMethod[Request, Response], request: Request, timeout: float) -> Response:
+    async def call[Request: Message, Response: Message](
+        self, method: ServiceMethod[Request, Response], request: Request, timeout: float
+    ) -> Response:
         """Make a call with a single response. Raises TalosError."""
         stream = method.open(timeout=timeout + _GRACE, metadata=self._metadata)
 
@@ -100,7 +96,7 @@ class Connection:
 
         return self._require(await self._start(stream, exchange, timeout, method.name))
 
-    async def upload(
+    async def upload[Request: Message, Response: Message](
         self, method: ServiceMethod[Request, Response], requests: AsyncIterable[Request], timeout: float
     ) -> Response:
         """Make a client-streaming call. The deadline covers the whole call. Raises TalosError."""
@@ -115,7 +111,7 @@ class Connection:
 
         return self._require(await self._start(stream, exchange, timeout))
 
-    async def stream(
+    async def stream[Request: Message, Response: Message](
         self, method: ServiceMethod[Request, Response], request: Request, timeout: float
     ) -> AsyncGenerator[Response]:
         """Make a server-streaming call. The deadline applies to each response. Raises TalosError."""
@@ -125,7 +121,7 @@ class Connection:
                 yield response
             await self._guarded(stream.recv_trailing_metadata, timeout)
 
-    async def download(
+    async def download[Request: Message](
         self, method: ServiceMethod[Request, Data], request: Request, timeout: float
     ) -> AsyncGenerator[bytes]:
         """Stream a large file in batches of many messages; the deadline is for each batch. Raises TalosError."""
@@ -145,7 +141,7 @@ class Connection:
             except (FramingError, DecodeError) as error:
                 raise self.error(Code.INTERNAL, f"cannot decode the response: {error}") from None
 
-    def single(self, parts: Sequence[PartT]) -> PartT:
+    def single[PartT: _Part](self, parts: Sequence[PartT]) -> PartT:
         """Return the target node's message. Raises the TalosError that a proxying node has put in its metadata."""
         if not parts:
             raise self.error(Code.INTERNAL, "the response is empty")
@@ -157,12 +153,12 @@ class Connection:
     def error(self, code: Code, message: str, *, hint: str | None = None) -> TalosError:
         return TalosError(self._node, code, message, hint=hint)
 
-    def _require(self, response: Response | None) -> Response:
+    def _require[Response: Message](self, response: Response | None) -> Response:
         if response is None:
             raise self.error(Code.INTERNAL, "the call ended without a response")
         return response
 
-    async def _start(
+    async def _start[Request: Message, Response: Message, T](
         self, stream: Stream[Request, Response], exchange: Callable[[], Awaitable[T]], timeout: float, method: str = ""
     ) -> T:
         """Run the first exchange of a call, and record in its error whether the request was sent."""
@@ -172,7 +168,7 @@ class Connection:
             error.was_sent = stream.peer is not None  # grpclib sets the peer after it has sent the request headers
             raise
 
-    async def _guarded(self, exchange: Callable[[], Awaitable[T]], timeout: float, method: str = "") -> T:
+    async def _guarded[T](self, exchange: Callable[[], Awaitable[T]], timeout: float, method: str = "") -> T:
         accepted = self.channel.accepted
         # Use a separate task: grpclib wakes a waiting call by canceling the task that it runs in, which would look
         # like a cancellation of the caller.
@@ -238,7 +234,7 @@ class Connection:
         return self.error(Code.UNAVAILABLE, message, hint=self._closed_hint)
 
 
-async def _run(exchange: Callable[[], Awaitable[T]]) -> T:
+async def _run[T](exchange: Callable[[], Awaitable[T]]) -> T:
     return await exchange()
 
 

@@ -46,7 +46,7 @@ class CertificateAuthority:
         try:
             issuer = x509.load_pem_x509_certificate(self.crt)
             signer = load_pem_private_key(tls.loadable_key(self.key), password=None)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             raise CredentialsError(
                 "a CA of the kubeadm cluster or its key is not in PEM form, or is encrypted"
             ) from None
@@ -79,7 +79,7 @@ class KubeadmCredentials:
     @classmethod
     def of(
         cls, etcd_crt: bytes, etcd_key: bytes, kubernetes_crt: bytes, kubernetes_key: bytes, *, token: str = ""
-    ) -> "KubeadmCredentials":
+    ) -> KubeadmCredentials:
         return cls(
             CertificateAuthority(etcd_crt, etcd_key), CertificateAuthority(kubernetes_crt, kubernetes_key), token
         )

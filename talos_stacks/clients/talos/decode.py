@@ -126,7 +126,7 @@ def cluster_member(spec: bytes) -> models.ClusterMember | None:
     try:
         member = resources_pb2.MemberSpec.FromString(spec)
         addresses = tuple(str(ip_address(address.ip)) for address in member.addresses)
-    except (DecodeError, ValueError):
+    except DecodeError, ValueError:
         return None
     is_control_plane = member.machine_type in {resources_pb2.INIT, resources_pb2.CONTROL_PLANE}
     return models.ClusterMember(member.hostname, addresses, is_control_plane)
@@ -246,7 +246,7 @@ def machine_configuration(spec: bytes) -> str | None:
     """Return the YAML in a MachineConfig spec; None if it is empty or invalid."""
     try:
         return resources_pb2.MachineConfigSpec.FromString(spec).yaml_marshalled.decode() or None
-    except (DecodeError, UnicodeDecodeError):
+    except DecodeError, UnicodeDecodeError:
         return None
 
 
@@ -257,7 +257,7 @@ def passes_kernel_arguments(configuration: str) -> bool:
     try:
         documents = [doc for doc in yaml.safe_load_all(configuration) if isinstance(doc, dict) and "kind" not in doc]
         install = (documents[0].get("machine") or {}).get("install") or {} if documents else {}
-    except (yaml.YAMLError, AttributeError):
+    except yaml.YAMLError, AttributeError:
         return False
     return bool(install.get("extraKernelArgs")) and not install.get("grubUseUKICmdline")
 
@@ -280,7 +280,7 @@ def kubeconfig(archive: bytes) -> str | None:
                 return None
             file = tar.extractfile(member)
             return file.read().decode() if file else None
-    except (tarfile.TarError, OSError, EOFError, UnicodeDecodeError, zlib.error):
+    except tarfile.TarError, OSError, EOFError, UnicodeDecodeError, zlib.error:
         return None
 
 

@@ -121,7 +121,7 @@ class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a 
     """No Talos endpoint responded in the end, so the node may be healthy."""
 
     def __init__(
-        self, node: str, waiting_for: str, seen: str, hint: str, *, waited: float = 0, also: "tuple[NotReady, ...]" = ()
+        self, node: str, waiting_for: str, seen: str, hint: str, *, waited: float = 0, also: tuple[NotReady, ...] = ()
     ) -> None:
         """``seen`` is the last observation, and ``waited`` is in seconds."""
         self.node = node

@@ -4,12 +4,10 @@ import functools
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Hashable
 from dataclasses import dataclass
-from typing import Any, Concatenate, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, Protocol
 
 from talos_stacks.clients.talos.errors import TalosError
 
-P = ParamSpec("P")
-T = TypeVar("T")
 _RETRY_SECONDS = 5.0
 
 
@@ -21,7 +19,7 @@ class Guard:
     key: Hashable
     lost_calls: dict[Hashable, float]
 
-    async def run(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def run[T](self, call: Callable[[], Awaitable[T]]) -> T:
         """Check the machine, and make the call.
 
         One prompt retry of an interrupted call needs no second check. Otherwise a network that drops every second call
@@ -47,10 +45,7 @@ class _Guarded(Protocol):
     guard: Guard
 
 
-C = TypeVar("C", bound=_Guarded)
-
-
-def changes_machine(
+def changes_machine[C: _Guarded, **P, T](
     method: Callable[Concatenate[C, P], Coroutine[Any, Any, T]],
 ) -> Callable[Concatenate[C, P], Coroutine[Any, Any, T]]:
     """Run a client's method through its guard, unless it is a dry run."""

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address, ip_address
-from typing import Any, TypeVar
+from typing import Any
 
 from google.protobuf.message import DecodeError, Message
 
@@ -12,7 +12,6 @@ from talos_stacks.clients.talos.decode import installs_unattended
 from talos_stacks.clients.talos.errors import Code, TalosError
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
 
-M = TypeVar("M", bound=Message)
 Content = specs.DiscoveredVolumeSpec
 Disk = specs.DiskSpec
 Link = specs.LinkStatusSpec
@@ -95,7 +94,7 @@ async def read_time_servers(client: Client) -> list[str]:
     return [server for spec in listed.values() for server in spec.ntp_servers]
 
 
-async def read_specs(client: Client, namespace: str, kind: str, spec: type[M]) -> dict[str, M]:
+async def read_specs[M: Message](client: Client, namespace: str, kind: str, spec: type[M]) -> dict[str, M]:
     """Return the decoded resources of a type by ID. ``kind`` is the type without ``.talos.dev``. Raises TalosError."""
     listed = await client.resources(namespace, f"{kind}.talos.dev")
     try:
@@ -213,7 +212,7 @@ async def _read_board(client: Client) -> specs.SystemInformationSpec:
     return await _read_single(client, "hardware", "SystemInformations.hardware", specs.SystemInformationSpec)
 
 
-async def _read_single(client: Client, namespace: str, kind: str, spec: type[M]) -> M:
+async def _read_single[M: Message](client: Client, namespace: str, kind: str, spec: type[M]) -> M:
     """Return the only resource of a type, or an empty one."""
     return next(iter((await read_specs(client, namespace, kind, spec)).values()), spec())
 

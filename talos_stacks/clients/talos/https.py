@@ -47,7 +47,7 @@ async def fetch(
 @contextlib.asynccontextmanager
 async def stream(
     address: str, port: int, context: ssl.SSLContext, path: str, *, method: str, body: bytes, timeout: float
-) -> "AsyncIterator[httpx.Response]":
+) -> AsyncIterator[httpx.Response]:
     """Send a request on a new connection and yield the unread response. ``timeout`` is in seconds, for each read.
 
     Raises TimeoutError, ssl.SSLError, OSError, or ValueError if the server does not speak valid HTTP.
@@ -83,7 +83,7 @@ async def certificate(address: str, port: int, *, within: float = 3.0) -> bytes 
     try:
         async with asyncio.timeout(within):
             _, writer = await asyncio.open_connection(*address_map.resolve(address, port), ssl=tls.insecure_context())
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return None
     der: bytes | None = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.close()

@@ -22,7 +22,7 @@ class Identity:
     key: bytes = field(repr=False)
 
     @classmethod
-    def of(cls, kubeconfig: str) -> "Identity":
+    def of(cls, kubeconfig: str) -> Identity:
         """Read the credentials of the current context. Raises CredentialsError if there are none."""
         try:
             cluster, user = _current(yaml.load(kubeconfig, Loader=_SafeLoader))  # noqa: S506
@@ -31,7 +31,7 @@ class Identity:
                 crt=base64.b64decode(user["client-certificate-data"], validate=True),
                 key=base64.b64decode(user["client-key-data"], validate=True),
             )
-        except (yaml.YAMLError, LookupError, TypeError, ValueError):
+        except yaml.YAMLError, LookupError, TypeError, ValueError:
             raise CredentialsError("the kubeconfig has no current context with a CA and a client certificate") from None
 
     def put_into(self, kubeconfig: str) -> str:
@@ -55,7 +55,7 @@ def server_and_ca(kubeconfig: str) -> tuple[str, str]:
         document = yaml.load(kubeconfig, Loader=_SafeLoader)  # noqa: S506
         cluster, _ = _current(document)
         return cluster["server"], cluster["certificate-authority-data"]
-    except (yaml.YAMLError, LookupError, TypeError):
+    except yaml.YAMLError, LookupError, TypeError:
         return "", ""
 
 

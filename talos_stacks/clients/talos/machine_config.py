@@ -247,7 +247,7 @@ def parse_objects(text: str) -> list[Any] | None:
     """Return the objects of an inline manifest as JSON values, with lists unwrapped; None if the YAML is invalid."""
     try:
         documents = json.loads(json.dumps(list(yaml.load_all(text, Loader=ManifestLoader)), default=str))
-    except (yaml.YAMLError, TypeError, ValueError):
+    except yaml.YAMLError, TypeError, ValueError:
         return None
     mappings = (document for document in documents if document and isinstance(document, dict))
     return [item for it in mappings for item in (it["items"] if isinstance(it.get("items"), list) else (it,))]

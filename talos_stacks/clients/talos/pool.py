@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable
 from contextlib import AbstractAsyncContextManager, AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Protocol, Self, TypeVar
+from typing import Any, Protocol, Self
 
 from talos_stacks.clients.talos import address_map, kubernetes
 from talos_stacks.clients.talos.client import Client
@@ -13,8 +13,6 @@ from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import TalosError
 from talos_stacks.clients.talos.stacked_etcd import StackedEtcd
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
-
-T = TypeVar("T")
 
 
 class Addressable(Protocol):
@@ -88,7 +86,7 @@ class ClientPool:
     def has_kubeadm_credentials(self) -> bool:
         return self.credentials.kubeadm is not None
 
-    def has_settings_of(self, other: "ClientPool") -> bool:
+    def has_settings_of(self, other: ClientPool) -> bool:
         """Return whether both pools would make the same calls with the same credentials."""
         has_same_limits = self.call_timeout == other.call_timeout and self._attempts == other._attempts
         return has_same_limits and self.credentials is other.credentials and self.ports == other.ports
@@ -111,7 +109,7 @@ class ClientPool:
         key = (address, "known" if credentials else "anonymous")
         return await self.cached_client(key, partial(factory, timeout=self.call_timeout, attempts=self._attempts))
 
-    async def cached_client(self, key: Hashable, factory: Callable[[], AbstractAsyncContextManager[T]]) -> T:
+    async def cached_client[T](self, key: Hashable, factory: Callable[[], AbstractAsyncContextManager[T]]) -> T:
         """Return the client cached under ``key``, creating it on first use. It is closed with the pool."""
         if key not in self._clients:
             self._clients[key] = await self._stack.enter_async_context(factory())

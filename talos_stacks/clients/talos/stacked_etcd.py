@@ -92,7 +92,7 @@ def _as_talos_error(name: str) -> Iterator[None]:
         raise TalosError(name, Code.UNAUTHENTICATED, message, hint=_WRONG_CA) from None
     except OSError:
         raise TalosError(name, Code.UNAVAILABLE, f"no connection to etcd on port {PORT}") from None
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         raise TalosError(name, Code.INTERNAL, "etcd returned an incomplete or invalid response") from None
 
 

@@ -72,7 +72,7 @@ def trust(context: ssl.SSLContext, ca: bytes) -> None:
     """Trust the CA certificates in this PEM. Raises CredentialsError if it has none."""
     try:
         context.load_verify_locations(cadata=ca.decode("ascii"))
-    except (ssl.SSLError, ValueError):
+    except ssl.SSLError, ValueError:
         raise CredentialsError("the CA is not a certificate in PEM form") from None
     if not context.get_ca_certs():
         raise CredentialsError("the CA certificate is not marked as a CA")

@@ -7,13 +7,12 @@ import signal
 import sys
 import traceback
 from collections.abc import Callable, Iterator
-from typing import TypeAlias
 
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.process import DEBUG_VARIABLE, skip_httpx_command, tune_garbage_collector
 from talos_stacks.core.secrets.masking import masked_streams
 
-Command: TypeAlias = Callable[[], int]
+type Command = Callable[[], int]
 INTERRUPTED = 130
 """The exit code that shells use for SIGINT."""
 

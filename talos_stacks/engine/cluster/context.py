@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
 from talos_stacks.clients.talos.pool import has_talos
@@ -32,8 +32,6 @@ from talos_stacks.state.kept_settings import with_machine_zones
 from talos_stacks.state.roster import desired_roster, recorded_roster
 from talos_stacks.topology import Node, Topology
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
 class ClusterContext:
@@ -54,7 +52,7 @@ class ClusterContext:
     """The cluster's name in the state, if the files give it another one."""
 
     @classmethod
-    def of(cls, stack: StackFile, topology: Topology, identity: DeployedState | Credentials) -> "ClusterContext":
+    def of(cls, stack: StackFile, topology: Topology, identity: DeployedState | Credentials) -> ClusterContext:
         """Create a context that only reads, from a Pulumi state or from credentials alone."""
         if isinstance(identity, Credentials):
             return cls(stack, topology, identity, None)
@@ -245,7 +243,7 @@ def load_topology(stack: StackFile) -> Topology:
     return topology
 
 
-def run_async(operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
+def run_async[T](operation: Callable[[], Coroutine[Any, Any, T]]) -> T:
     """Run a coroutine, and convert errors from the nodes or the snapshot storage to CliError."""
     try:
         return asyncio.run(operation())

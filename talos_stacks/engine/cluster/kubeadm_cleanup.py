@@ -74,7 +74,7 @@ def _describe_kubeconfig(text: str, bundle: Bundle) -> str:
     try:
         identity = Identity.of(text)
         expiry = certificate_expiry(identity.crt.decode())
-    except (CredentialsError, ValueError):
+    except CredentialsError, ValueError:
         return ""
     if identity.ca.strip() != bundle.k8s.crt.strip().encode() or expiry < datetime.now(UTC):
         return ""

@@ -149,7 +149,7 @@ class RestoreCheckpoint:
         try:
             is_recent = time.time() - path.stat().st_mtime <= _RESUMABLE_SECONDS
             stored = json.loads(path.read_text(encoding="utf-8"))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         if is_recent and isinstance(stored, dict) and self._content.items() <= stored.items():
             return stored

@@ -80,7 +80,7 @@ def read_talosconfig(path: Path) -> Credentials:
         credentials = Credentials(*(base64.b64decode(context[key], validate=True) for key in ("ca", "crt", "key")))
     except OSError as error:
         raise CliError(f"{path}: {error.strerror}") from None
-    except (ConfigError, LookupError, TypeError, ValueError, binascii.Error):
+    except ConfigError, LookupError, TypeError, ValueError, binascii.Error:
         raise CliError(f"{path} is not a talosconfig with a current context, a ca, a crt and a key") from None
     if is_ml_dsa(credentials.ca.decode(errors="replace")):
         raise CliError(f"{path}: its CA {ML_DSA_PROBLEM}; {ML_DSA_HINT}, and use the talosconfig which that writes")

@@ -239,7 +239,7 @@ def _read_rendering(folder: Path) -> tuple[str, RenderedStack]:
         file = folder / BOOTSTRAP_FILE
         created = _read_json(file)["items"] if file.exists() else ()
         return str(manifest["stack"]), RenderedStack(secrets, nodes, objects, created)
-    except (OSError, ValueError, LookupError, TypeError, RecursionError, ConfigError):
+    except OSError, ValueError, LookupError, TypeError, RecursionError, ConfigError:
         raise CliError(f"the rendering in {folder} cannot be read; render it again") from None
 
 

@@ -83,7 +83,7 @@ class PreparedStack:
     def uses_placeholders(self) -> bool:
         return self.values is None
 
-    def with_secrets(self, state: "DeployedState") -> "PreparedStack":
+    def with_secrets(self, state: DeployedState) -> PreparedStack:
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
         from talos_stacks.state.kept_settings import with_kept_behavior  # imports the slow checks
 
@@ -172,7 +172,7 @@ class PreparedStack:
 
 
 def prepare(
-    stack: StackFile, state: "DeployedState | None" = None, *, before_checks: Callable[[Plan], object] | None = None
+    stack: StackFile, state: DeployedState | None = None, *, before_checks: Callable[[Plan], object] | None = None
 ) -> PreparedStack:
     """Render and validate a stack. Without `state`, secrets are placeholders. Raises CliError with all errors.
 
@@ -184,7 +184,7 @@ def prepare(
     return prepare_with(planning, stack, state)
 
 
-def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: "DeployedState | None") -> PreparedStack:
+def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: DeployedState | None) -> PreparedStack:
     """Prepare a stack from ``planning``, which returns the validated plan or raises PlanError."""
     try:
         plan = planning()
@@ -198,7 +198,7 @@ def _stack_error(stack: StackFile, errors: Sequence[str]) -> CliError:
     return CliError("\n".join([f"{stack.path.name}: {plural(len(errors), 'error')}", *errors, *stack.program_hints]))
 
 
-def _secret_errors(plan: Plan, state: "DeployedState") -> Iterator[str]:
+def _secret_errors(plan: Plan, state: DeployedState) -> Iterator[str]:
     """Report secrets that are missing or make a config invalid. The reason is hidden, as it could contain the value."""
     for name, file in plan.secrets.items():
         if name not in state.config:

@@ -67,7 +67,7 @@ def other_stacks(stack: StackFile) -> Iterator[OtherStack]:
             if name != stack.name and (other := read(name, stack.folder)).has_cluster:
                 contract = read_contract(get(other.config, "cluster", "versions", "contract")) or contract
                 yield OtherStack(name, contract, load(other.cluster, stack=name))
-        except (CliError, FindingsError, StackFileError):
+        except CliError, FindingsError, StackFileError:
             yield OtherStack(name, contract)
 
 
@@ -89,7 +89,7 @@ class ManualEdit:
     """The part of the config that can stay in v1alpha1 fields instead."""
 
     @classmethod
-    def of_step(cls, location: str, step: ManualStep) -> "ManualEdit":
+    def of_step(cls, location: str, step: ManualStep) -> ManualEdit:
         """Return the task for a field that cannot be converted."""
         return cls(location, str(step), step.is_required, part=part_of(step.path))
 

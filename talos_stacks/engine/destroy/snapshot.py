@@ -100,7 +100,7 @@ class DestroySnapshot:
     @classmethod
     def of(
         cls, stack: PulumiStack, topology: Topology | None, resources: StateIndex, deployed: DeployedState
-    ) -> "DestroySnapshot | None":
+    ) -> DestroySnapshot | None:
         """Return None if the stack opts out, or has no cluster of its own. ``resources`` is a decrypted state."""
         control_planes = tuple(
             NodeRef(name, address)

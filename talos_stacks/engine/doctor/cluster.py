@@ -111,7 +111,7 @@ async def diagnose_cilium(plan: Plan, credentials: Credentials) -> list[Finding]
     try:
         async with any_api(control_planes, credentials, ONE_TRY) as client:
             cilium = CiliumSettings.first_in(await find_in_any_namespace(client, CONFIG_MAP))
-    except (NotReady, KubernetesError):
+    except NotReady, KubernetesError:
         return [notice(_CILIUM, f"not checked: the Kubernetes API does not say whether {CONFIG_MAP} exists")]
     if cilium is None:
         return []

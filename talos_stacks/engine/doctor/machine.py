@@ -130,7 +130,7 @@ def _runtime_options(folder: Path) -> Mapping[str, str]:
     try:
         options = load((folder / "Pulumi.yaml").read_text(encoding="utf-8-sig"))[0]["runtime"]["options"]
         return {key: str(value) for key, value in options.items()}
-    except (OSError, ValueError, ConfigError, LookupError, TypeError, AttributeError):  # Pulumi reports the file.
+    except OSError, ValueError, ConfigError, LookupError, TypeError, AttributeError:  # Pulumi reports the file.
         return {}
 
 

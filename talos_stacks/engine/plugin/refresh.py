@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.clients.kubernetes import KubernetesError, Node, ownership
 from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError, address_map
@@ -33,10 +33,8 @@ from talos_stacks.lifecycle.node_removal.spec import KUBEADM, REMOVED, Membershi
 from talos_stacks.machinery.releases.versions import release_of
 from talos_stacks.state.report import ProgramReport, send
 
-T = TypeVar("T")
 
-
-def or_stored(
+def or_stored[T](
     answer: T | Unknown,
     stored: T,
     subject: str,
@@ -151,7 +149,7 @@ async def kubernetes(state: Values, call: Call) -> list[dict[str, Any]]:
         return {**node, "images": live or last.get(node["node"], member.images)}
 
     async with QUICK_PROBE.client_pool(call.credentials) as client_pool:
-        return await all_of(map(read_node, state["nodes"], KubernetesTarget.of(state).members))
+        return await all_of(map(read_node, state["nodes"], KubernetesTarget.of(state).members, strict=False))
 
 
 async def _images(client_pool: ClientPool, member: NodeImages, stack: str) -> Mapping[str, str] | Unknown:

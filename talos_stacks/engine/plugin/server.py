@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import grpc
 from pulumi.provider.experimental import provider as sdk
@@ -85,7 +85,6 @@ def _property(value: Any) -> PropertyValue:
             return PropertyValue(other)
 
 
-T = TypeVar("T")
 _CREDENTIALS = ("ca", "crt", "key")
 _KUBEADM = ("etcdCa", "etcdCaKey", "kubernetesCa", "kubernetesCaKey")
 """The configuration keys with a kubeadm cluster's CAs, during a migration."""
@@ -251,7 +250,7 @@ class Plugin(sdk.Provider):
         if is_membership and self._require_own_vm:
             await self._require_own_vm(urn_name(urn))
 
-    async def _take_snapshot(self, snapshot: "DestroySnapshot", urn: str) -> None:
+    async def _take_snapshot(self, snapshot: DestroySnapshot, urn: str) -> None:
         """Every deletion waits for this. Pulumi deletes a machine only after its Membership, so none is gone yet."""
         from talos_stacks.lifecycle.health.polling import WaitOptions  # these are slow to import
         from talos_stacks.lifecycle.snapshots.storage import SnapshotError
@@ -311,7 +310,7 @@ class Plugin(sdk.Provider):
         roster = self._roster.for_updates()
         return Credentials(encoded["ca"], encoded["crt"], encoded["key"], kubeadm=access, roster=roster)
 
-    async def _interruptible(self, work: Coroutine[Any, Any, T]) -> T:
+    async def _interruptible[T](self, work: Coroutine[Any, Any, T]) -> T:
         task = asyncio.create_task(work)
         self._running.add(task)
         try:
@@ -364,7 +363,7 @@ class Servicer(ProviderServicer):
         return await _plain_errors(super().Delete(request, context), context, request.urn)
 
 
-async def _plain_errors(response: Awaitable[T], context: Any, urn: str = "") -> T:
+async def _plain_errors[T](response: Awaitable[T], context: Any, urn: str = "") -> T:
     try:
         return await response
     except asyncio.CancelledError:

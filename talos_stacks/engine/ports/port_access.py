@@ -146,6 +146,6 @@ def _read_request(
     try:
         cluster = configured_cluster(stack)
         kind = gateway_type(load(cluster), modes)
-    except (TopologyError, StackFileError):
+    except TopologyError, StackFileError:
         return None
     return PortRequest(cluster, configured_secret(stack, kind), purpose) if kind else None

@@ -93,7 +93,7 @@ class PortKeeper:
             self._process.stdin.flush()
 
 
-def _start_process(stack: PulumiStack, environment: Mapping[str, str]) -> "subprocess.Popen[bytes]":
+def _start_process(stack: PulumiStack, environment: Mapping[str, str]) -> subprocess.Popen[bytes]:
     # A clone has no installed package.
     paths = filter(None, (str(Path(__file__).parents[3]), environment.get("PYTHONPATH")))
     return subprocess.Popen(

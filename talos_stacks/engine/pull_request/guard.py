@@ -109,7 +109,7 @@ def render_stacks(project: Path) -> Plans:
             if clusters or "foundation" not in stackfile.read(name, project).config:
                 topologies = [load(cluster, stack=name) for cluster in clusters]
                 plans[name] = [unchecked_plan(topology, project / "patches")[0] for topology in topologies]
-        except (stackfile.StackFileError, TopologyError):
+        except stackfile.StackFileError, TopologyError:
             plans[name] = []
     return plans
 

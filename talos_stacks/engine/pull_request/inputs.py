@@ -83,7 +83,7 @@ def _archive_inputs(file: str) -> Inputs:
                 if _is_input(name) and not member.isdir():
                     content = archive.extractfile(member) if member.isfile() else None
                     inputs[name] = content.read() if content else Link(member.linkname)
-    except (tarfile.TarError, EOFError):
+    except tarfile.TarError, EOFError:
         raise CliError(f"{file} is not a complete tar archive; pass the request's commit instead") from None
     return inputs
 

@@ -98,7 +98,7 @@ class ClusterObservation:
     foreign: frozenset[str] = frozenset()
     """The names of Nodes that do not run Talos."""
     open_ports: OpenPorts = field(default_factory=OpenPorts)
-    unchecked: "NoKubeconfig | None" = None
+    unchecked: NoKubeconfig | None = None
     """Set if the endpoint was not queried, because no control plane returned a kubeconfig."""
     inspections: Mapping[str, Inspection] = field(default_factory=dict)
     """What is not in effect on each node that responds."""

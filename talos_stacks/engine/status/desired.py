@@ -59,7 +59,7 @@ class DesiredState:
     """Whether the program configures the nodes without a ``Cluster``."""
 
     @classmethod
-    def of(cls, context: ClusterContext, unchecked: Plan, errors: tuple[Finding, ...]) -> "DesiredState":
+    def of(cls, context: ClusterContext, unchecked: Plan, errors: tuple[Finding, ...]) -> DesiredState:
         """Render the machine configs. ``unchecked`` is the unvalidated plan, and ``errors`` its rendering errors."""
         topology = _with_retiring(context.topology, context.state.configurations if context.state else ())
         stack, state = context.stack, context.state

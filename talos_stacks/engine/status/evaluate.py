@@ -32,7 +32,7 @@ class TalosSupport:
     notes: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, reports: Mapping[str, NodeReport], today: date) -> "TalosSupport":
+    def of(cls, reports: Mapping[str, NodeReport], today: date) -> TalosSupport:
         """Evaluate what the nodes report. A node in maintenance mode runs its boot medium, and does not count."""
         nodes: dict[Contract, list[str]] = {}
         for name, report in reports.items():
@@ -94,7 +94,7 @@ class Status:
         desired: DesiredState,
         observed: ClusterObservation,
         is_updating: Callable[[], bool] = lambda: False,
-    ) -> "Status":
+    ) -> Status:
         """Evaluate the observed state against the desired state. ``is_updating`` is called only for a finding."""
         topology = desired.topology
         nodes = tuple(_node_row(node, observed, desired) for node in topology.nodes)

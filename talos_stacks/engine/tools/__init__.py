@@ -51,7 +51,7 @@ class Tool:
     """How long a first build takes on two cores."""
     release: Release | None = None
     """The official releases, if they are downloaded."""
-    released_with: "Tool | None" = None
+    released_with: Tool | None = None
     """The tool whose release contains this one too."""
 
     @property
@@ -228,7 +228,7 @@ def version_output(program: Path, arguments: Sequence[str]) -> str | None:
     environment = {**FEWER_COLLECTIONS, **os.environ, **NO_UPDATE_CHECK}
     try:
         result = Launch([str(program), *arguments], environment).capture(timeout=30)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None
     return result.stdout
 

@@ -196,7 +196,7 @@ def _unpack(archive: Path, patterns: tuple[str, ...], folder: Path) -> None:
                     file.flush()
                     os.fsync(file.fileno())
                 (folder / parts[1]).chmod(0o755)
-    except (tarfile.TarError, zipfile.BadZipFile, zlib.error, EOFError):
+    except tarfile.TarError, zipfile.BadZipFile, zlib.error, EOFError:
         raise ToolError(f"{archive.name} is not a valid archive; check the mirror in {DOWNLOADS_VARIABLE}") from None
 
 

@@ -212,7 +212,7 @@ def program_environment(request: Any, venv: Path | None) -> dict[str, str]:
     return variables
 
 
-def interrupt_program(program: "subprocess.Popen[bytes]") -> None:
+def interrupt_program(program: subprocess.Popen[bytes]) -> None:
     """Send SIGINT to a program, and kill it if it is still running after ``KILL_DELAY``."""
     program.send_signal(signal.SIGINT)
     threading.Timer(KILL_DELAY, program.kill).start()
@@ -231,7 +231,7 @@ def is_reachable(address: str) -> bool:
     host, _, port = address.rpartition(":")
     try:
         socket.create_connection((host, int(port)), timeout=5).close()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     return True
 

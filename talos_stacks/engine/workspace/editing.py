@@ -81,7 +81,7 @@ def _cluster(text: str) -> Any:
     """Return the cluster in a stack file's text, or None."""
     try:
         return load(text)[0]["config"][CLUSTER_KEY]
-    except (ConfigError, LookupError, TypeError):
+    except ConfigError, LookupError, TypeError:
         return None
 
 

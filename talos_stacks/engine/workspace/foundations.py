@@ -40,5 +40,5 @@ def check_cluster_foundation(file: StackFile, topology: Topology) -> Iterator[Fi
             else:
                 hint = "add talos-stacks:foundation to its stack file, or name another stack"
                 yield Finding.at(("platform", "foundation"), stack, "has no foundation", hint)
-        except (CliError, FindingsError):
+        except CliError, FindingsError:
             return  # reported when that stack is checked

@@ -9,7 +9,6 @@ from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.terminal import warn
@@ -23,8 +22,6 @@ from talos_stacks.findings import Finding, FindingsError, did_you_mean
 from talos_stacks.project import ignored_stack_files, is_simulated, no_stack_file_message, stack_names
 from talos_stacks.project.environment import restore_environment
 from talos_stacks.topology import Topology, TopologyError, load
-
-T = TypeVar("T")
 
 PREVIEWS_AT_ONCE = min(8, (os.cpu_count() or 1) + 1)
 """A preview keeps a core busy, and needs several hundred megabytes."""
@@ -43,7 +40,7 @@ class ProjectStack:
     """Whether only the user's program knows the cluster, so that there is no ``topology`` either."""
 
     @classmethod
-    def read(cls, name: str, folder: Path) -> "ProjectStack":
+    def read(cls, name: str, folder: Path) -> ProjectStack:
         try:
             file = read(name, folder)
             read_foundation(file)
@@ -87,7 +84,7 @@ class StackOrder:
         self.stacks = stacks
 
     @classmethod
-    def read(cls, folder: Path) -> "StackOrder":
+    def read(cls, folder: Path) -> StackOrder:
         """Read all stack files. Raises CliError if there are none."""
         stacks = {name: ProjectStack.read(name, folder) for name in stack_names(folder)}
         if not stacks:
@@ -160,7 +157,7 @@ class Unreadable:
     error: str
 
 
-def read_each(
+def read_each[T](
     readers: Mapping[str, Callable[[StackFile], T]], folder: Path, *, at_once: int
 ) -> dict[str, T | Unreadable]:
     """Call each stack's reader, and return the results in the same order. Both must be picklable.
@@ -183,7 +180,7 @@ def _exit_on_interrupt() -> None:
     signal.signal(signal.SIGINT, signal.SIG_DFL)
 
 
-def _read_one(function: Callable[[StackFile], T], folder: Path, name: str) -> tuple[T | Unreadable, frozenset[str]]:
+def _read_one[T](function: Callable[[StackFile], T], folder: Path, name: str) -> tuple[T | Unreadable, frozenset[str]]:
     """Return a stack's result, and the secrets that the parent process must mask when it prints that."""
     try:
         return function(read(name, folder)), known_secrets()
@@ -191,7 +188,7 @@ def _read_one(function: Callable[[StackFile], T], folder: Path, name: str) -> tu
         return Unreadable(describe_error(error)), known_secrets()
 
 
-def _result(future: Future[tuple[T | Unreadable, frozenset[str]]]) -> T | Unreadable:
+def _result[T](future: Future[tuple[T | Unreadable, frozenset[str]]]) -> T | Unreadable:
     try:
         result, secrets = future.result()
     except BrokenProcessPool:

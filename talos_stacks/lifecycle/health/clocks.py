@@ -35,7 +35,7 @@ async def node_time(client: Client) -> datetime | None:
         booted = int(statistics[statistics.index(b"btime") + 1])
         uptime = await client.read("/proc/uptime")
         return datetime.fromtimestamp(booted + float(uptime.split()[0]), UTC)
-    except (TalosError, ValueError, IndexError, OverflowError, OSError):
+    except TalosError, ValueError, IndexError, OverflowError, OSError:
         return None
 
 

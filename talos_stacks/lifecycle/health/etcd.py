@@ -283,7 +283,7 @@ class UnknownMember:
     address: str
 
     @classmethod
-    def of(cls, member: EtcdMember) -> "UnknownMember":
+    def of(cls, member: EtcdMember) -> UnknownMember:
         """Address the member at its first peer URL."""
         address = next((str(urlsplit(url).hostname) for url in member.peer_urls), "an unknown address")
         return cls(f"{member.hostname or 'an unnamed member'} at {address}", address)

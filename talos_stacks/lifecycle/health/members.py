@@ -85,7 +85,7 @@ class EtcdCluster:
     members: tuple[MemberState, ...]
 
     @classmethod
-    def of(cls, views: Sequence[NodeView]) -> "EtcdCluster":
+    def of(cls, views: Sequence[NodeView]) -> EtcdCluster:
         """Match members to nodes by the member ID that each node reports, or else by address."""
         members = {member.id: member for view in reversed(views) for member in view.members or ()}
         return cls(tuple(views), tuple(MemberState(member, _view_of(member, views)) for member in members.values()))

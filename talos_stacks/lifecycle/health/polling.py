@@ -7,7 +7,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequen
 from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TypeVar
 
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
@@ -60,7 +59,6 @@ def share(new: ClientPool) -> contextlib.AbstractAsyncContextManager[ClientPool]
     return contextlib.nullcontext(new)
 
 
-T = TypeVar("T")
 Report = Callable[[str], None]
 """Receives progress events as lines, which the functions of ``talos_stacks.core.progress`` format."""
 Checks = Iterable[tuple[Addressable, Sequence[Condition]]]
@@ -107,7 +105,7 @@ class WaitOptions:
     report: Report = field(default=lambda _: None)
     shared_pool: ClientPool | None = None
 
-    def with_pool(self, client_pool: ClientPool) -> "WaitOptions":
+    def with_pool(self, client_pool: ClientPool) -> WaitOptions:
         """Return these options with an open client pool, whose connections and credentials later waits reuse.
 
         Never reuse a pool across a config change: an open connection survives a firewall or CA that blocks new ones.
@@ -176,7 +174,7 @@ async def wait_for_api(
         return await poll_until(machine, probe, wait_options)
 
 
-async def all_of(awaitables: Iterable[Awaitable[T]]) -> list[T]:
+async def all_of[T](awaitables: Iterable[Awaitable[T]]) -> list[T]:
     """Await all concurrently and return the results. Several NotReady errors are combined into one."""
     results = await asyncio.gather(*awaitables, return_exceptions=True)
     if failures := [result for result in results if isinstance(result, NotReady)]:
@@ -192,7 +190,9 @@ def combine_errors(failures: Iterable[NotReady]) -> NotReady:
     return NotReady(first.node, first.waiting_for, first.seen, first.hint, waited=first.waited, also=tuple(others))
 
 
-async def poll_until(machine: Addressable, probe: Callable[[], Awaitable[T | Unmet]], wait_options: WaitOptions) -> T:
+async def poll_until[T](
+    machine: Addressable, probe: Callable[[], Awaitable[T | Unmet]], wait_options: WaitOptions
+) -> T:
     """Poll until the result is not an Unmet, and return it. Raises NotReady on timeout, or if the Unmet is final."""
     clock = asyncio.get_running_loop().time
     start, delay, reported = clock(), wait_options.backoff.first, ""
@@ -243,13 +243,13 @@ def warn(report: Report, message: str) -> None:
     report(progress.warning("", message))
 
 
-async def retry_unknown(query: Callable[[], Awaitable[T | Unknown]], wait_options: WaitOptions) -> T | Unknown:
+async def retry_unknown[T](query: Callable[[], Awaitable[T | Unknown]], wait_options: WaitOptions) -> T | Unknown:
     """Repeat a query whose result is unknown for a few seconds, so that a brief outage leads to no assumption."""
     timeout = min(wait_options.timeout, BRIEF_OUTAGE)
     return await poll(query, until=lambda answer: not isinstance(answer, Unknown), interval=1, timeout=timeout)
 
 
-def assume(answer: T | Unknown, value: T, report: Report, consequence: str) -> T:
+def assume[T](answer: T | Unknown, value: T, report: Report, consequence: str) -> T:
     """Return the answer of a query. If it is unknown, return ``value``, and warn of the consequence and the reason."""
     if not isinstance(answer, Unknown):
         return answer

@@ -70,7 +70,7 @@ class FailedPull(Unmet):
     """False for a cause that may pass by itself, such as an error of the registry's server."""
 
     @classmethod
-    def of(cls, address: object, user: str, image: str, error: str) -> "FailedPull":
+    def of(cls, address: object, user: str, image: str, error: str) -> FailedPull:
         repair = _repair(image, error)
         return cls(
             redact(f"cannot pull {image}: {_cause(image, error)}"),

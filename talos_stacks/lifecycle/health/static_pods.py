@@ -46,7 +46,7 @@ class DesiredPod:
     changed: float
 
     @classmethod
-    def of(cls, resource: Resource) -> "DesiredPod":
+    def of(cls, resource: Resource) -> DesiredPod:
         pod = MessageToDict(StaticPodSpec.FromString(resource.spec).pod)
         container = pod["spec"]["containers"][0]
         command = (*container.get("command", ()), *container.get("args", ()))

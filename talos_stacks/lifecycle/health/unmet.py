@@ -32,7 +32,7 @@ class Unknown(Unmet):
     """
 
     @classmethod
-    def from_error(cls, error: Exception, waiting_for: str = "an answer") -> "Unknown":
+    def from_error(cls, error: Exception, waiting_for: str = "an answer") -> Unknown:
         """Return the result of a query that has raised an error of a client."""
         if isinstance(error, NotReady):
             return cls(error.seen, error.hint, waiting_for, is_endpoint_failure=error.is_endpoint_failure)

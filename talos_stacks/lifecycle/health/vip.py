@@ -44,7 +44,7 @@ async def hand_off(
         short = replace(wait_options, timeout=min(wait_options.timeout, _TIMEOUT))
         await poll_until(machine, lambda: _moved(peers).unmet(client_pool, machine), short)
         wait_options.report(progress.activity(machine, "moved the VIP to another control plane"))
-    except (NotReady, TalosError):
+    except NotReady, TalosError:
         wait_options.report(progress.warning(machine, "could not move the VIP, which may be down during this change"))
 
 

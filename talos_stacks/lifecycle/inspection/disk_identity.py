@@ -23,7 +23,7 @@ class DiskIdentity:
     bus_path: str
 
     @staticmethod
-    def of(disk: Disk, disks: Iterable[Disk]) -> "DiskIdentity":
+    def of(disk: Disk, disks: Iterable[Disk]) -> DiskIdentity:
         identity = DiskIdentity(disk.serial, disk.wwid, "")
         if (disk.serial or disk.wwid) and sum(map(identity.matches, disks)) == 1:
             return identity
@@ -49,7 +49,7 @@ class DataDisks:
     boot: str
 
     @staticmethod
-    async def read(client: Client) -> "DataDisks":
+    async def read(client: Client) -> DataDisks:
         """Read them from a configured machine. Raises TalosError."""
         boot = await client.boot_id()
         disks = [disk for disk in await client.disks() if not (disk.system_disk or disk.readonly)]

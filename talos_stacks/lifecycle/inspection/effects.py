@@ -275,7 +275,7 @@ class Inspection:
     def all_faults(self) -> list[Fault]:
         return [fault for faults in self.faults.values() for fault in faults]
 
-    def new_since(self, before: "Inspection") -> list[Fault]:
+    def new_since(self, before: Inspection) -> list[Fault]:
         """Return the blocking faults that the node is known not to have had in an earlier inspection."""
         return [
             fault

@@ -27,7 +27,7 @@ class Fault:
     def __str__(self) -> str:
         return f"{self.subject}: {self.problem}; {self.hint}"
 
-    def is_like(self, other: "Fault") -> bool:
+    def is_like(self, other: Fault) -> bool:
         """Return whether another node's fault is about the same request. Each node has its own disk for a volume."""
         return self == other or (self.subject == other.subject and self.subject.startswith("volume "))
 

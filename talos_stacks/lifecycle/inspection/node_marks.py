@@ -65,7 +65,7 @@ class MarkChanges:
     @classmethod
     def of(
         cls, topology: Topology, node: Node, config: str, found: KubernetesNode, changing: Iterable[Mark] = ()
-    ) -> "MarkChanges":
+    ) -> MarkChanges:
         """Compare a Node with a config. ``changing`` adds to the marks in the Node's annotation."""
         if not _find(config, "type"):  # An unreadable config would make every mark a leftover.
             return cls(set(), set(), set())

@@ -46,7 +46,7 @@ class Fingerprint:
         macs = (link["mac"] for link in record["links"] if not link["kind"])
         return cls.of(record.get("uuid"), record.get("serial"), macs)
 
-    def differences(self, machine: "Fingerprint") -> str:
+    def differences(self, machine: Fingerprint) -> str:
         """Describe how a machine contradicts this fingerprint, if it does. Ports may come and go while one stays."""
         found = []
         if self.uuid and not identifiers(self.uuid, []) & identifiers(machine.uuid, []):

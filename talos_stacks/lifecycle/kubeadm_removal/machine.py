@@ -5,7 +5,7 @@ import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.clients.kubernetes import Node
 from talos_stacks.clients.openstack import CloudError, Session
@@ -43,7 +43,7 @@ def recorded_members(node: Node) -> list[PoolMember]:
     """Return the pool members that the machine had. The list is empty if the annotation is missing or invalid."""
     try:
         return [_settings(member) for member in json.loads(node.annotations[REMOVAL])["members"]]
-    except (LookupError, ValueError, TypeError, OverflowError, RecursionError):
+    except LookupError, ValueError, TypeError, OverflowError, RecursionError:
         return []
 
 
@@ -51,8 +51,6 @@ def _settings(member: PoolMember) -> PoolMember:
     port = int(member["protocol_port"])
     return {"protocol_port": port, **{key: member[key] for key in _SETTINGS if member.get(key) is not None}}
 
-
-T = TypeVar("T")
 
 _ACCESS_HINT = "check that the stack's OpenStack credentials allow this"
 _HINTS: Mapping[int | None, str] = {
@@ -87,7 +85,7 @@ class ServerNetwork:
         """Release the machine's port."""
         await self._poll(self._ports.release_port, "the machine's address to be free")
 
-    async def _poll(self, step: Callable[[], Awaitable[T | Pending]], what: str) -> T:
+    async def _poll[T](self, step: Callable[[], Awaitable[T | Pending]], what: str) -> T:
         async def probe() -> T | Unmet:
             try:
                 result = await step()
@@ -210,7 +208,7 @@ async def _is_port_open(address: str, port: int) -> bool:
     try:
         async with asyncio.timeout(_CONNECT_TIMEOUT):
             _, writer = await asyncio.open_connection(address, port)
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return False
     writer.close()
     return True

@@ -437,7 +437,7 @@ async def describe_takeovers(
         try:
             async with _PROBE.client_pool(credentials) as client_pool:
                 return await _query(node, client_pool, shown)
-        except (NotReady, TalosError, CredentialsError, KubernetesError):
+        except NotReady, TalosError, CredentialsError, KubernetesError:
             continue
     return [UNCHECKED]
 

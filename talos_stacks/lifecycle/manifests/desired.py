@@ -136,7 +136,7 @@ class Released:
     """Those of ``references`` that must leave the inventories, which is all that no control plane lists anymore."""
 
     @classmethod
-    async def read(cls, api: Client, spec: Manifests, listing: DesiredManifests) -> "Released":
+    async def read(cls, api: Client, spec: Manifests, listing: DesiredManifests) -> Released:
         """Compare the bootstrap's manifests with the listed ones and with the inventories. Raises KubernetesError."""
         released = spec.released_objects
         if not released:

@@ -70,7 +70,7 @@ def marker_in(annotations: Mapping[str, str]) -> Marker | None:
             tuple(fields.get("unmet", ())),
             str(fields.get("previous", "")),
         )
-    except (LookupError, ValueError, TypeError):
+    except LookupError, ValueError, TypeError:
         return None
 
 
@@ -112,5 +112,5 @@ def command_annotation(marker: CommandMarker | None, disks: Sequence[Any]) -> di
 def _command_fields(annotations: Mapping[str, str]) -> dict[str, Any]:
     try:
         return dict(json.loads(annotations[COMMAND]))
-    except (LookupError, ValueError, TypeError):
+    except LookupError, ValueError, TypeError:
         return {}

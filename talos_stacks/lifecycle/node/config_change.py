@@ -47,7 +47,7 @@ async def uncordon_node(
     async with wait_options.client_pool(credentials) as client_pool:
         try:
             return await MachineNode(task, client_pool, wait_options).release_cordon(is_starting=is_starting)
-        except (NotReady, KubernetesError):
+        except NotReady, KubernetesError:
             return False
 
 
@@ -143,5 +143,5 @@ async def has_config(machine: NodeRef, config: str, credentials: Credentials) ->
         async with NODE_PROBE.client_pool(credentials) as client_pool:
             running = await (await client_pool.client(machine)).machine_configuration()
         return running == config or not compare(parse_documents(running), parse_documents(config))
-    except (TalosError, ConfigError):
+    except TalosError, ConfigError:
         return False

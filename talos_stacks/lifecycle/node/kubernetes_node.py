@@ -6,7 +6,6 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, DrainError, KubernetesError, Node, drain, nodes
 from talos_stacks.clients.kubernetes.drain import (
@@ -50,8 +49,6 @@ from talos_stacks.lifecycle.workload.probe import Scope, WorkloadProbe
 from talos_stacks.lifecycle.workload.record import RecoveryRecord
 from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, LABELS, SKIP, TAINTS, Check, is_skipped
 from talos_stacks.state.report import ProgramReport, send
-
-T = TypeVar("T")
 
 _DRAINS = 3
 """How often to drain a Node that someone uncordons meanwhile, which lets pods return."""
@@ -226,7 +223,7 @@ class MachineNode:
         """Uncordon the Node if the block fails, even if the cordon is from an earlier update."""
         try:
             yield
-        except (NotReady, TalosError, KubernetesError, DrainError, OperationError):
+        except NotReady, TalosError, KubernetesError, DrainError, OperationError:
             try:
                 await self.release_cordon(QUICK_PROBE)
             except (NotReady, KubernetesError) as error:
@@ -391,7 +388,7 @@ class MachineNode:
     async def _find(self, client: Client) -> Node | None:
         return await nodes.node_at(client, self._task.machine.address, self._task.machine.name)
 
-    async def _call_by_name(
+    async def _call_by_name[T](
         self, call: Callable[[Client, str], Awaitable[T]], default: T, wait_options: WaitOptions | None = None
     ) -> T:
         """Make a call with the name of the Node, or return ``default`` if the machine has none."""
@@ -409,7 +406,9 @@ class MachineNode:
             raise OperationError(f"{name}: cannot drain, because its Node is not registered; see `kubectl get nodes`")
         return node
 
-    async def _with_retries(self, work: Callable[[Client], Awaitable[T]], wait_options: WaitOptions | None = None) -> T:
+    async def _with_retries[T](
+        self, work: Callable[[Client], Awaitable[T]], wait_options: WaitOptions | None = None
+    ) -> T:
         task = self._task
         wait_options = wait_options or self._wait_options
         checked = self._checked_api
@@ -454,7 +453,7 @@ async def any_api(
         yield await ready_api(client_pool, control_planes, control_planes[-1], wait_options)
 
 
-async def poll_api(
+async def poll_api[T](
     client_pool: ClientPool,
     control_planes: Sequence[Addressable],
     machine: Addressable,
@@ -525,7 +524,7 @@ async def ready_api(
     return await poll_until(machine, probe, wait_options)
 
 
-async def query_api(
+async def query_api[T](
     control_planes: Sequence[Addressable],
     credentials: Credentials,
     wait_options: WaitOptions,

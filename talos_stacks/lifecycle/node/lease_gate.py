@@ -136,7 +136,7 @@ class LeaseReader:
     async def _using_api(self) -> AsyncIterator[Client]:
         try:
             yield await self._api()
-        except (NotReady, KubernetesError):
+        except NotReady, KubernetesError:
             self._api = Once(self._find_api)
             raise
 

@@ -49,7 +49,7 @@ async def remove_leftover_cordons(
                 own = node.addresses.intersection(addresses)
                 if own and not node.is_foreign:  # A kubeadm machine can have its successor's address.
                     await _clean_up(api, node, NodeRef(node.name, min(own)), credentials, report, occasion)
-    except (NotReady, KubernetesError):
+    except NotReady, KubernetesError:
         return False
     return True
 

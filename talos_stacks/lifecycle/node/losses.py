@@ -41,7 +41,7 @@ async def describe_losses(
             api = await ready_api(client_pool, control_planes, control_planes[-1], ONE_TRY)
             obstacles = await find_obstacles(api, client_pool, drained, guard) if guard else _NO_OBSTACLES
             losses = await find_losses(api, drained, erased, kept, obstacles)
-    except (NotReady, KubernetesError):
+    except NotReady, KubernetesError:
         unknown = "Kubernetes could not be queried, so it is unknown which pods and local volumes will be lost"
         return [f"{WARNING_PREFIX}{unknown}"]
     lines = [f"{WARNING_PREFIX}this will be lost:", *(f"  {loss}" for loss in losses)] if losses else []
@@ -113,6 +113,6 @@ async def describe_erased_disks(
     try:
         async with any_api(control_planes, credentials, ONE_TRY) as client:
             disks = await LonghornDisks.read(client)
-    except (NotReady, KubernetesError):
+    except NotReady, KubernetesError:
         return []
     return disks.describe(just_erased, kept)

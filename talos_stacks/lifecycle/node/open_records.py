@@ -75,7 +75,7 @@ class OpenRecords:
     workloads: Sequence[RecoveryRecord] = ()
 
     @classmethod
-    def of(cls, machines: Iterable[Addressable], listed: Sequence[Node]) -> "OpenRecords":
+    def of(cls, machines: Iterable[Addressable], listed: Sequence[Node]) -> OpenRecords:
         """Find the records on the machines' Nodes. A kubeadm machine can have its successor's address, and has none."""
         addresses = {machine.name: str(machine.address) for machine in machines}
         matched = nodes.match(addresses, [node for node in listed if not node.is_foreign])
@@ -83,7 +83,7 @@ class OpenRecords:
         return cls(records, matched)
 
     @classmethod
-    async def read(cls, api: Client, machines: Iterable[Addressable], listed: Sequence[Node]) -> "OpenRecords":
+    async def read(cls, api: Client, machines: Iterable[Addressable], listed: Sequence[Node]) -> OpenRecords:
         """Find all records, and observe their workloads. This changes nothing. Raises KubernetesError."""
         stored = await store.read(api, listed)
         workloads = [await _keep_missing(api, record, listed) for record in stored.values()]

@@ -296,7 +296,7 @@ class NodeOutage:
         """
         try:
             node = await self.node.read(None if needs_api else QUICK_PROBE)
-        except (NotReady, KubernetesError):
+        except NotReady, KubernetesError:
             if needs_api:
                 raise
             return None, _NO_API

@@ -1,7 +1,6 @@
 """The Talos calls that reboot a node or shut it down. They take no precaution: pass them to ``NodeOutage``."""
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from talos_stacks.clients.talos import ApplyMode, Client, Code, RebootMode, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED
@@ -12,7 +11,6 @@ from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
 from talos_stacks.lifecycle.node.spec import NodeTask, Outage
 
-T = TypeVar("T")
 PowerProbe = Callable[[], Awaitable[bool | None]]
 """Returns whether the platform reports a machine as running, or None if the platform does not answer."""
 GOING_DOWN = Unmet(
@@ -104,7 +102,7 @@ class NodeReboot:
 
         await poll_until(self._machine, probe, self._wait_options)
 
-    async def _call_with_retry(self, call: Callable[[Client], Awaitable[T]]) -> T:
+    async def _call_with_retry[T](self, call: Callable[[Client], Awaitable[T]]) -> T:
         """Make a call, and repeat it at once if it was interrupted.
 
         Otherwise a network that drops every second or third call could drop the same call of every poll. A call that

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from types import NoneType
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from talos_stacks.lifecycle.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
 from talos_stacks.lifecycle.workload.spec import HealthChecks
@@ -11,7 +11,6 @@ from talos_stacks.lifecycle.workload.spec import HealthChecks
 if TYPE_CHECKING:
     from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
 
-_Node = TypeVar("_Node", bound="Node")
 
 HOLD = "hold"
 """The input with which a node has no diff, whatever a refresh has found."""
@@ -30,7 +29,7 @@ class NodeRef:
     retire: bool = field(default=False, compare=False)
 
     @staticmethod
-    def of(node: "Node") -> "NodeRef":
+    def of(node: Node) -> NodeRef:
         """Convert a node of a topology, or a kubeadm machine."""
         if isinstance(node, NodeRef):
             return node
@@ -45,7 +44,7 @@ class KubeadmMachine(NodeRef):
     has_talos: ClassVar[bool] = False
 
 
-def with_moved(nodes: Iterable[_Node], moved: _Node) -> tuple[_Node, ...]:
+def with_moved[N: Node](nodes: Iterable[N], moved: N) -> tuple[N, ...]:
     return tuple(moved if node.name == moved.name else node for node in nodes)
 
 

@@ -46,7 +46,7 @@ class Target:
     boot: str
 
     @staticmethod
-    def of(name: str, disk: Disk, observed: DataDisks) -> "Target":
+    def of(name: str, disk: Disk, observed: DataDisks) -> Target:
         content_ids = tuple(sorted(observed.content_ids(disk)))
         return Target(name, DiskIdentity.of(disk, observed.disks), disk.device_name, content_ids, observed.boot)
 
@@ -167,7 +167,7 @@ def _recorded_targets(annotations: Mapping[str, str]) -> tuple[Target, ...]:
             Target(it["name"], DiskIdentity(**it["identity"]), it["device_name"], tuple(it["content_ids"]), it["boot"])
             for it in recorded_disks_in(annotations)
         )
-    except (LookupError, TypeError):
+    except LookupError, TypeError:
         return ()
 
 

@@ -42,7 +42,7 @@ class TalosUpgrade:
     new: InstalledTalos
 
     @classmethod
-    def between(cls, old: InstalledTalos | None, new: InstalledTalos | None) -> "TalosUpgrade | None":
+    def between(cls, old: InstalledTalos | None, new: InstalledTalos | None) -> TalosUpgrade | None:
         """Return None if the node needs no upgrade, or if either side is unknown."""
         if old is None or new is None or is_installed(new, old):
             return None

@@ -7,7 +7,7 @@ notes become ordinary records of the workload check. The outage ends with those 
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
-from typing import TypeVar, get_args
+from typing import get_args
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
@@ -26,7 +26,6 @@ from talos_stacks.machineconfig.ingress import CNI_CHANGE, is_cni_change_waived
 from talos_stacks.topology import Topology
 from talos_stacks.topology.rollout import HealthCheck, Preset
 
-T = TypeVar("T")
 _Nodes = Mapping[NodeRef, Node]
 _NO_ANSWER = "unknown"
 """The boot ID of a machine that does not answer. It never counts as the same boot, so it prolongs no outage."""
@@ -102,7 +101,7 @@ class CniSwitch:
             warn(self._wait_options.report, f"workloads are checked although {CNI_CHANGE} is waived: {error}")
         return self._whole
 
-    async def _with_nodes(self, work: Callable[[Client, _Nodes], Awaitable[T]], wait_options: WaitOptions) -> T:
+    async def _with_nodes[T](self, work: Callable[[Client, _Nodes], Awaitable[T]], wait_options: WaitOptions) -> T:
         machines = {node.name: NodeRef.of(node) for node in self._topology.nodes}
         control_planes = self._topology.controlplanes
 

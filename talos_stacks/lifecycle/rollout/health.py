@@ -80,7 +80,7 @@ class HealthProbe:
         without_etcd: Collection[str] = (),
         is_new_cluster: bool = False,
         held: Collection[str] = (),
-        gates: "NodeGates | None" = None,
+        gates: NodeGates | None = None,
     ) -> None:
         """``leaving`` are control planes that are still etcd members, but are removed in this update.
 
@@ -99,7 +99,7 @@ class HealthProbe:
         self._shared_pool: contextlib.AbstractAsyncContextManager[ClientPool] | None = None
         self._gates = gates
 
-    async def gates(self) -> "NodeGates":
+    async def gates(self) -> NodeGates:
         """Return the gates of this rollout."""
         from talos_stacks.lifecycle.node.node_gates import NodeGates  # not needed in a preview
 

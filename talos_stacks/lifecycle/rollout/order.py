@@ -35,7 +35,7 @@ class RolloutOrder:
     soak: int = 0
 
     @classmethod
-    def of(cls, topology: "Topology") -> "RolloutOrder":
+    def of(cls, topology: Topology) -> RolloutOrder:
         """Group the nodes. Zones and roles follow their first worker, because Pulumi sorts the keys of a mapping.
 
         That worker may be held, so the order is the same for a topology without its held nodes.
@@ -104,7 +104,7 @@ class RolloutOrder:
         return pace + (", zone by zone" if len({group.zone for group in self.groups[1:]}) > 1 else "")
 
 
-def by_zone(topology: "Topology", nodes: Iterable["Node"]) -> list[str]:
+def by_zone(topology: Topology, nodes: Iterable[Node]) -> list[str]:
     """Return the names of some nodes, which may be retiring: the control planes, then the workers zone by zone."""
     nodes = list(nodes)
     zones = list(dict.fromkeys(node.zone for node in (*topology.workers, *nodes)))
@@ -113,12 +113,12 @@ def by_zone(topology: "Topology", nodes: Iterable["Node"]) -> list[str]:
     ]
 
 
-def _zones_of(topology: "Topology", node: "Node") -> tuple[str, str]:
+def _zones_of(topology: Topology, node: Node) -> tuple[str, str]:
     """Return a node's zone and that of its machine. If they differ, replicas may be spread by either."""
     return node.zone or "", topology.machine_zone_of(node)
 
 
-def _pool_of(topology: "Topology", node: "Node") -> str:
+def _pool_of(topology: Topology, node: Node) -> str:
     """Return the worker's role if that has its own limit, or else an empty string."""
     role = topology.roles.get(node.role)
     return node.role if role and role.workers_at_once else ""

@@ -119,9 +119,7 @@ class RolloutScheduler:
     After a node has failed, no further node gets a slot.
     """
 
-    def __init__(
-        self, topology: Topology, probe: HealthProbe, survey: HealthSurvey, soak: "Soak | None" = None
-    ) -> None:
+    def __init__(self, topology: Topology, probe: HealthProbe, survey: HealthSurvey, soak: Soak | None = None) -> None:
         """``soak`` is None if the stack has no ``rollout.soak``."""
         self._topology = topology
         self._probe = probe

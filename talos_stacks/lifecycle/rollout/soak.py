@@ -65,7 +65,7 @@ class Soak:
         control_planes: Sequence[Addressable],
         credentials: GetCredentials,
         wait_options: WaitOptions,
-    ) -> "Soak | None":
+    ) -> Soak | None:
         """Return the soaks of a stack, or None if it has no ``rollout.soak``."""
         seconds = topology.soak_seconds
         return cls(seconds, control_planes, credentials, wait_options, health_checks_of(topology)) if seconds else None
@@ -166,7 +166,7 @@ class Soak:
                 await self._node(client_pool, machine, QUICK_PROBE).annotate({SOAK: value})
         except OperationError:
             return "its Node is not registered"
-        except (NotReady, KubernetesError):
+        except NotReady, KubernetesError:
             return "the Kubernetes API does not respond"
         return ""
 

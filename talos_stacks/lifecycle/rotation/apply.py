@@ -6,7 +6,6 @@ from contextlib import AsyncExitStack
 from dataclasses import replace
 from datetime import timedelta
 from functools import cached_property, partial
-from typing import TypeAlias
 
 from talos_stacks.clients.talos import ApplyMode, Client, Code, Credentials, TalosError
 from talos_stacks.clients.talos.errors import INTERRUPTED, EndpointError, ProxiedError
@@ -32,7 +31,7 @@ LIFETIME = timedelta(hours=24)
 """The lifetime of the client certificates that are issued only for a rotation."""
 _SKIP_AFTER = 30.0
 """Seconds after which an unreachable node is skipped, if it is being removed from the cluster."""
-Change: TypeAlias = Callable[[str], str]
+type Change = Callable[[str], str]
 """Returns the changed machine config, or the same text if no change is needed. Raises OperationError."""
 
 

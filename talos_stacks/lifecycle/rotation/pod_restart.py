@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum, auto
 from functools import partial
-from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, nodes
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
@@ -122,8 +121,6 @@ def has_operator(controller: Controller) -> bool:
     return bool(field_of(controller.found, "metadata.ownerReferences"))
 
 
-T = TypeVar("T")
-
 _HINT = "fix the cause, and run `talos-stacks up` to resume the rotation"
 
 
@@ -202,7 +199,7 @@ class PodRestart:
             warn(self.wait_options.report, f"{workload.reference} did not restart: {error.seen}")
         return ""
 
-    async def _poll(self, work: Callable[[Client], Awaitable[T | Unmet]]) -> T:
+    async def _poll[T](self, work: Callable[[Client], Awaitable[T | Unmet]]) -> T:
         return await poll_api(self.client_pool, self.control_planes, self.control_planes[0], self.wait_options, work)
 
 

@@ -42,7 +42,7 @@ class CaHistory:
     """Empty unless it is to be rotated."""
 
     @classmethod
-    def of(cls, values: Mapping[str, Any]) -> "CaHistory":
+    def of(cls, values: Mapping[str, Any]) -> CaHistory:
         return cls(*(tuple(KeyPair(**pair) for pair in values.get(f"{kind}Pairs", ())) for kind in CA_KINDS))
 
 
@@ -149,7 +149,7 @@ def _trust_after(step: RotationStep, current: Trust, new: str, old: set[str]) ->
     return Trust(ca, tuple(dict.fromkeys(accepted)))
 
 
-def _ca_settings(documents: Sequence[MappingNode], ca_kind: CaKind) -> "_Fields | _Document":
+def _ca_settings(documents: Sequence[MappingNode], ca_kind: CaKind) -> _Fields | _Document:
     """Locate a CA's settings: in the v1alpha1 document, or with a newer contract in a separate document."""
     is_worker = _value(entry(_main(documents), "machine"), "type") == "worker"
     by_kind = {_value(document, "kind"): document for document in documents}

@@ -108,7 +108,7 @@ def _read_meta(read_at: ReadAt, offset: int) -> _Meta | None:
 def _reading(name: bytes) -> Iterator[None]:
     try:
         yield
-    except (struct.error, KeyError, OverflowError):
+    except struct.error, KeyError, OverflowError:
         raise ValueError(f"the bucket {name.decode()} is missing or damaged") from None
 
 

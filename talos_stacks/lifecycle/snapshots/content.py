@@ -129,7 +129,7 @@ def read_members(read_at: bolt.ReadAt) -> tuple[Member, ...]:
             member = json.loads(value)
             addresses = tuple(urlsplit(url).hostname or "" for url in member["peerURLs"])
             members.append(Member(member.get("name", ""), addresses, member["id"]))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return ()
     return tuple(sorted(members, key=str))
 

@@ -133,7 +133,7 @@ class SnapshotFile:
         except OSError as error:
             raise SnapshotError(f"cannot read the snapshot: {error.strerror or error}") from None
 
-    def _decrypt(self, writer: "_CallbackWriter") -> None:
+    def _decrypt(self, writer: _CallbackWriter) -> None:
         try:
             pyrage.decrypt_io(self._file, writer, settings.parse_identities(self._identity))  # type: ignore[arg-type]  # as above
         except pyrage.DecryptError as error:

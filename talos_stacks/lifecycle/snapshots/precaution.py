@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
@@ -42,7 +41,6 @@ def expired_snapshots(cluster: str, names: Iterable[str]) -> list[str]:
     return [name for name in times if name not in kept]
 
 
-T = TypeVar("T")
 RETRY_DELAYS = (0.0, 2.0, 4.0)
 """The seconds before each attempt to find a healthy voter. Together they outlast a leader election."""
 _OPT_OUT = "set `backup: false` in the stack file to continue without one"
@@ -147,7 +145,9 @@ class Precaution:
     async def _require_voter(self, credentials: Credentials) -> None:
         await require_voter(self.control_planes, credentials, self.wait_options)
 
-    async def _with_any_credentials(self, action: Callable[[Credentials], Awaitable[T]], delays: Sequence[float]) -> T:
+    async def _with_any_credentials[T](
+        self, action: Callable[[Credentials], Awaitable[T]], delays: Sequence[float]
+    ) -> T:
         problem = NoHealthyVoterError("there are no credentials for a control plane")
         for delay in delays:
             await asyncio.sleep(delay)

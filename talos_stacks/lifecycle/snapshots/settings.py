@@ -127,7 +127,7 @@ class SnapshotTarget:
     recipients: tuple[str, ...]
 
     @classmethod
-    def of(cls, topology: Topology, base: Path, own: OwnKeys) -> "SnapshotTarget":
+    def of(cls, topology: Topology, base: Path, own: OwnKeys) -> SnapshotTarget:
         """Return the target of a stack whose file is in ``base``. It also has one with ``backup: false``."""
         configured = topology.backup.recipients if topology.backup else ()
         return cls(topology.name, storage_for(topology, base), tuple(dict.fromkeys((*own.recipients, *configured))))

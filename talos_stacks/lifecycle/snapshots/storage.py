@@ -164,7 +164,7 @@ class SnapshotStorage:
             if not (folder / ".gitignore").exists():
                 ignore_folder(folder)
 
-    def _bucket(self, url: str, options: dict[str, Any]) -> "tuple[S3Store, str]":
+    def _bucket(self, url: str, options: dict[str, Any]) -> tuple[S3Store, str]:
         """Return the bucket of a URL and the key within it."""
         from obstore.store import S3Store
 

@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.kubernetes.objects import Object, Objects, find_contained_object
@@ -97,7 +97,6 @@ def role_secret(role: str) -> AccessObject:
     return AccessObject("v1", "Secret", account_name(role))
 
 
-T = TypeVar("T")
 Drift = dict[str, str]
 """What is not yet as it should be, by object."""
 _HINT = f"see `kubectl describe serviceaccounts.talos.dev -n {NAMESPACE}`, then run `up` again to resume"
@@ -106,7 +105,7 @@ _HINT = f"see `kubectl describe serviceaccounts.talos.dev -n {NAMESPACE}`, then 
 async def grant(access: TalosAccess, credentials: Credentials, report: Report) -> Drift:
     """Bring all objects up to date, and return what is left for the next update. Raises OperationError."""
 
-    async def attempt(objects: "_Objects") -> Drift | Unmet:
+    async def attempt(objects: _Objects) -> Drift | Unmet:
         pending = await objects.grant()
         if pending and access.waits:
             return Unmet(_describe(pending), _HINT, "Talos to issue the credentials of talosAccess")
@@ -133,8 +132,8 @@ async def find_drift(access: TalosAccess, credentials: Credentials) -> Drift | U
         return Unknown.from_error(error)
 
 
-async def _run(
-    access: TalosAccess, credentials: Credentials, report: Report, work: Callable[["_Objects"], Awaitable[T | Unmet]]
+async def _run[T](
+    access: TalosAccess, credentials: Credentials, report: Report, work: Callable[[_Objects], Awaitable[T | Unmet]]
 ) -> T:
     async def attempt(api: Client) -> T | Unmet:
         return await work(_Objects(api, access, report))

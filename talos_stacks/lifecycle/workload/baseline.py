@@ -6,7 +6,6 @@ from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import TypeVar
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node
 from talos_stacks.clients.kubernetes.controllers import (
@@ -160,8 +159,6 @@ def _max_unavailable(controller: Controller) -> int:
     return int(limit or limits.get("maxSurge", 0) in (0, "0%"))
 
 
-T = TypeVar("T")
-
 _CONCURRENCY = 8
 
 
@@ -220,7 +217,7 @@ async def read_baselines(
     return [baseline for baseline in baselines if baseline]
 
 
-async def gather_few(requests: Iterable[Awaitable[T]]) -> list[T]:
+async def gather_few[T](requests: Iterable[Awaitable[T]]) -> list[T]:
     """Return the results in order, with only a few requests in flight. After an error, no further request starts."""
     results: dict[int, T] = {}
     errors: list[Exception] = []

@@ -23,14 +23,14 @@ class CopyRecord:
     entries: Mapping[str, str]
 
     @classmethod
-    async def read(cls, client: Client) -> "CopyRecord":
+    async def read(cls, client: Client) -> CopyRecord:
         return cls(await config_maps.read_data(client, CONFIG_MAP))
 
     @property
     def counts(self) -> Counts:
         return _highest(*map(_parse, self.entries.values()))
 
-    async def without_drained(self, client: Client) -> "CopyRecord":
+    async def without_drained(self, client: Client) -> CopyRecord:
         """Leave out the Nodes that are still drained, whose outage may be yet to come."""
         if not self.entries:
             return self
@@ -62,5 +62,5 @@ def _highest(*entries: Counts) -> Counts:
 def _parse(text: str) -> Counts:
     try:
         return {name: int(count) for name, count in json.loads(text).items()}
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         return {}

@@ -37,7 +37,7 @@ class Change:
     successor: NodeRef | None = None
 
     @staticmethod
-    def live(setting: str) -> "Change":
+    def live(setting: str) -> Change:
         """Return the change of one setting on all nodes, which begins with the control planes and needs no reboot."""
         return Change((setting,), frozenset([setting]), is_live=True)
 

@@ -119,7 +119,7 @@ class LonghornDisks:
     nodes: Sequence[Object]
 
     @classmethod
-    async def read(cls, client: Client) -> "LonghornDisks":
+    async def read(cls, client: Client) -> LonghornDisks:
         """Read the Nodes. Raises KubernetesError."""
         return cls(await list_longhorn_objects(client, "nodes"))
 

@@ -106,7 +106,7 @@ class RecoveryRecord:
         """Return the nodes that the rollout has changed, and that have one of these Nodes."""
         return frozenset(step.name for step in self.steps if step.node_name in node_names)
 
-    def including(self, earlier: "RecoveryRecord | None") -> "RecoveryRecord":
+    def including(self, earlier: RecoveryRecord | None) -> RecoveryRecord:
         """Return this record with what an earlier change of the node still lacks."""
         if earlier is None:
             return self
@@ -139,7 +139,7 @@ def parse_record(text: str) -> RecoveryRecord | None:
             has_failed=bool(fields.get("hasFailed")),
             deletes_node=bool(fields.get("deletesNode")),
         )
-    except (LookupError, ValueError, TypeError, AttributeError):
+    except LookupError, ValueError, TypeError, AttributeError:
         return None
 
 

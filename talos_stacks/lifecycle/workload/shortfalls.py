@@ -105,7 +105,7 @@ class ChangedNode:
     is_removal: bool = False
 
     @classmethod
-    def of(cls, record: RecoveryRecord, node: Node | None) -> "ChangedNode":
+    def of(cls, record: RecoveryRecord, node: Node | None) -> ChangedNode:
         """Return what Kubernetes alone tells about the node of a record."""
         return cls(
             old_name=record.node_name,
@@ -289,7 +289,7 @@ class ReadyPods:
         self._nodes: dict[Reference, set[str]] = defaultdict(set)
 
     @classmethod
-    async def read(cls, api: Client, baselines: Collection[Baseline]) -> "ReadyPods":
+    async def read(cls, api: Client, baselines: Collection[Baseline]) -> ReadyPods:
         """Count the pods of these workloads. Raises KubernetesError."""
         ready, controllers = cls(), Controllers(api)
         for kind in sorted({item.controller.kind for item in baselines if _reports_count(item)}):

@@ -72,7 +72,7 @@ class HealthChecks:
         return json.dumps(values, sort_keys=True)
 
     @classmethod
-    def parse(cls, text: str) -> "HealthChecks":
+    def parse(cls, text: str) -> HealthChecks:
         """Parse the JSON form. An empty text has the defaults."""
         values = json.loads(text or "{}")
         checks = tuple(Check(**check) for check in values.pop("checks", ()))
@@ -81,7 +81,7 @@ class HealthChecks:
         detected = tuple(values.pop("detected", PRESET_NAMES))
         return cls(checks, **values, workloads=WorkloadCheck(**workloads), detected=detected)
 
-    def passed(self) -> "HealthChecks":
+    def passed(self) -> HealthChecks:
         """Return the settings for the further steps of a drained node. The checks need not pass without that node."""
         return HealthChecks(workloads=self.workloads, detected=())
 

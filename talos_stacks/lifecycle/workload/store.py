@@ -82,6 +82,6 @@ def _decode(text: str) -> RecoveryRecord | None:
     if text.startswith(_COMPRESSED):
         try:
             text = zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED))).decode()
-        except (ValueError, zlib.error):
+        except ValueError, zlib.error:
             return None
     return parse_record(text)

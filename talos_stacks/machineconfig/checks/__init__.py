@@ -71,13 +71,12 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.topology import Topology
 from talos_stacks.topology.claims import SHARED_WITH_STACK
 
-S = TypeVar("S")
 _UNRENDERED = "template-in-plain-file"
 _MERGE_FAILED = "cannot-be-merged"
 
 
 @dataclass(frozen=True)
-class Check(Generic[S]):
+class Check[S]:
     """A check function and its id. Each finding ends with the id, and waivers refer to it."""
 
     id: str

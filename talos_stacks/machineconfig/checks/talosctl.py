@@ -100,7 +100,7 @@ def _required_version(final: FinalConfig) -> tuple[int, int]:
     return version.major, version.minor
 
 
-def _run(program: str, *arguments: str) -> "subprocess.CompletedProcess[str] | None":
+def _run(program: str, *arguments: str) -> subprocess.CompletedProcess[str] | None:
     try:
         return subprocess.run(
             [program, *arguments],
@@ -111,5 +111,5 @@ def _run(program: str, *arguments: str) -> "subprocess.CompletedProcess[str] | N
             stdin=subprocess.DEVNULL,
             env={name: os.environ[name] for name in _ENVIRONMENT if name in os.environ},
         )
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return None

@@ -122,8 +122,8 @@ class History:
     """The steps of one value, and the histories of its children if it is a map or list."""
 
     steps: ValueEvents = ()
-    keys: Mapping[str, "History"] = field(default_factory=dict)
-    items: tuple["History", ...] = ()
+    keys: Mapping[str, History] = field(default_factory=dict)
+    items: tuple[History, ...] = ()
 
     def all(self, path: Path) -> list[tuple[Path, ValueEvents]]:
         """Return the steps of every scalar and empty container at or below ``path``."""
@@ -132,7 +132,7 @@ class History:
         children: list[tuple[str | int, History]] = [*self.keys.items(), *enumerate(self.items)]
         return [entry for part, child in children for entry in child.all((*path, part))]
 
-    def at(self, path: Path) -> "History":
+    def at(self, path: Path) -> History:
         """Return the history of a descendant, which is empty if there is none."""
         history = self
         for part in path:
@@ -163,19 +163,19 @@ class Cursor:
         return self.source(self.line)
 
     @cached_property
-    def outside(self) -> "Cursor":
+    def outside(self) -> Cursor:
         """The position of a child that the patch has no value for."""
         return Cursor(self.source, line=self.line) if self.has_value else self
 
     @cached_property
-    def keys(self) -> Mapping[str, "Cursor"]:
+    def keys(self) -> Mapping[str, Cursor]:
         """The positions of the keys that the patch sets in this map."""
         pairs = self.node.value if isinstance(self.node, MappingNode) else ()
         written = {key.value: (node, line_of(key)) for key, node in reversed(pairs) if isinstance(key, ScalarNode)}
         entries = self.value.items() if isinstance(self.value, dict) else ()
         return {name: Cursor(self.source, value, *written.get(name, (None, self.line))) for name, value in entries}
 
-    def item(self, index: int) -> "Cursor":
+    def item(self, index: int) -> Cursor:
         node = self.node.value[index] if isinstance(self.node, SequenceNode) else None
         return Cursor(self.source, self.value[index], node, self.line if node is None else line_of(node))
 

@@ -173,7 +173,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         if isinstance(obj, _INDEXABLE) and isinstance(argument, str | int):
             try:
                 return obj[argument]
-            except (LookupError, TypeError):
+            except LookupError, TypeError:
                 pass
         if isinstance(obj, Undefined):
             str(obj)  # raises, with the undefined name in the error

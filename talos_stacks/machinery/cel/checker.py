@@ -9,7 +9,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache, reduce
 from itertools import count
-from typing import TypeAlias, Union
 
 from talos_stacks.machinery.cel.parser import OPTIONAL_MACROS, CelError, Expr, parse
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
@@ -144,8 +143,8 @@ _GLOB = "glob: (string, string) bool\n"
 _UNITS = {"uint": "KiB MiB GiB TiB PiB EiB kB MB GB TB PB EB"}
 _CLASSES = {"int": "Besteffort Burstable Guaranteed Podruntime System"}
 
-Type: TypeAlias = tuple[Union[str, "Type"], ...]
-Overload: TypeAlias = tuple[tuple[Type, ...], Type]
+type Type = tuple[str | Type, ...]
+type Overload = tuple[tuple[Type, ...], Type]
 DYN: Type = ("dyn",)
 BOOL: Type = ("bool",)
 _NULLABLE = frozenset(("null", "dyn", "optional", "duration", "timestamp", *_MESSAGES))
@@ -317,7 +316,7 @@ class TypeInference:
             return {left[0], right[0]} <= _NULLABLE
         if left[0] != right[0] or len(left) != len(right):
             return False
-        return left[0] == "type" or all(map(self.unify, _parameters(left), _parameters(right)))
+        return left[0] == "type" or all(map(self.unify, _parameters(left), _parameters(right), strict=False))
 
     def common_type(self, kinds: Sequence[Type]) -> Type:
         """Return the common type of the elements of a list or map literal."""

@@ -76,7 +76,7 @@ def _combine(node: Expr, values: list[Any]) -> Any:
     function = _FUNCTIONS.get(node.name.removeprefix("."))
     try:
         return function(*values) if function else None
-    except (TypeError, LookupError, ZeroDivisionError):
+    except TypeError, LookupError, ZeroDivisionError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Split one of Talos's CEL expressions into tokens, and parse them into a syntax tree."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -76,7 +74,7 @@ def _unquote(token: str) -> str | bytes:
         if not _RAW.match(token):
             text = _ESCAPE.sub(_unescape, text)
         return text.encode("latin-1") if is_bytes else text.encode().decode()  # a surrogate does not encode
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise CelError(f'invalid escape sequence in "{token[:10]}"') from None
 
 

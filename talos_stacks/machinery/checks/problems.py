@@ -50,7 +50,7 @@ class Problems:
         """Record a warning, with which Talos still accepts the config."""
         self.warnings.append(self._problem(location, message, path, value))
 
-    def nested(self, title: str, path: Path | None = None) -> "Problems":
+    def nested(self, title: str, path: Path | None = None) -> Problems:
         """Return a collector for a nested section. It adds to the same lists and prefixes messages with ``title``.
 
         If ``path`` is omitted, the title is parsed as the path.
@@ -58,7 +58,7 @@ class Problems:
         at = (*self.at, *(parse_path(title) if path is None else path))
         return Problems(self.release, self.errors, self.warnings, (*self.titles, title), self.document, at)
 
-    def for_document(self, document: str) -> "Problems":
+    def for_document(self, document: str) -> Problems:
         """Return a collector for another document. It adds to the same lists."""
         return Problems(self.release, self.errors, self.warnings, (document,), document)
 

@@ -1,12 +1,9 @@
 """Comparable version numbers, and the image references that name them."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
-from typing import TypeAlias
 
-Release: TypeAlias = tuple[int, int, int]
+type Release = tuple[int, int, int]
 """A Talos release as the port of its library compares it."""
 
 KUBELET_VARIANTS = ("-fat", "-slim")

@@ -20,7 +20,6 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TypeAlias
 
 from talos_stacks.machinery.releases.versions import Release
 from talos_stacks.machinery.scalars import Kind, is_scalar, kind_of
@@ -51,7 +50,7 @@ class AnyMap:
 class ListOf:
     """A list. Items with the same ``key`` are merged, or replaced if ``replaces`` is set."""
 
-    item: "Type"
+    item: Type
     item_optional: bool = False
     key: str = ""
     replaces: bool = False
@@ -61,7 +60,7 @@ class ListOf:
 class MapOf:
     """A map with string keys. With ``overrides``, values from a patch always win, even empty ones."""
 
-    item: "Type"
+    item: Type
     item_optional: bool = False
     overrides: bool = False
 
@@ -73,14 +72,14 @@ class Struct:
     name: str
     document: bool = False
     since: Release = _START
-    fields: list["Field"] = field(default_factory=list)
+    fields: list[Field] = field(default_factory=list)
 
     @cached_property
-    def by_name(self) -> dict[str, "Field"]:
+    def by_name(self) -> dict[str, Field]:
         """The fields by key. If a field's type changed between releases, this has the oldest definition."""
         return {item.name: item for item in reversed(self.fields)}
 
-    def at(self, release: Release) -> dict[str, "Field"]:
+    def at(self, release: Release) -> dict[str, Field]:
         """Return the fields that a release supports, by key and in serialization order."""
         fields = self._by_release.get(release)
         if fields is None:
@@ -88,10 +87,10 @@ class Struct:
             self._by_release[release] = fields
         return fields
 
-    _by_release: dict[Release, dict[str, "Field"]] = field(default_factory=dict, repr=False)
+    _by_release: dict[Release, dict[str, Field]] = field(default_factory=dict, repr=False)
 
 
-Type: TypeAlias = Scalar | AnyMap | ListOf | MapOf | Struct
+type Type = Scalar | AnyMap | ListOf | MapOf | Struct
 
 
 @dataclass(frozen=True)
@@ -111,8 +110,8 @@ class Field:
 _LIST = re.compile(r"\[(?P<item>[\w.]+|\(.+\))(?P<optional>\??)\](?:@(?P<key>[\w|]+)(?P<replaces>=?))?$")
 _MAP = re.compile(r"\{(?P<item>[\w.]+|\(.+\))(?P<optional>\??)\}(?P<overrides>=?)$")
 _DOCUMENT = "document "
-Minor: TypeAlias = tuple[int, int]
-Table: TypeAlias = Mapping[str, Mapping[str, str]]
+type Minor = tuple[int, int]
+type Table = Mapping[str, Mapping[str, str]]
 
 
 def read_tables(tables: Mapping[Minor, Table]) -> dict[str, Struct]:

@@ -93,26 +93,26 @@ class Entry:
         return is_null(self.node) if isinstance(self.node, ScalarNode) else not self.node.value
 
     @cached_property
-    def items(self) -> tuple["Entry", ...]:
+    def items(self) -> tuple[Entry, ...]:
         """The entries of a list."""
         if not isinstance(self.node, SequenceNode):
             return ()
         return tuple(Entry((*self.path, i), line(item), item) for i, item in enumerate(self.node.value))
 
     @property
-    def retained_items(self) -> tuple["Entry", ...]:
+    def retained_items(self) -> tuple[Entry, ...]:
         """The entries of a list, except those with a ``$patch`` directive."""
         return tuple(item for item in self.items if item.get(PATCH) is None)
 
     @cached_property
-    def pairs(self) -> tuple["Entry", ...]:
+    def pairs(self) -> tuple[Entry, ...]:
         """The entries of a map as written, with ``<<`` not expanded."""
         if not isinstance(self.node, MappingNode):
             return ()
         return tuple(Entry((*self.path, _key(key)), line(key), value) for key, value in self.node.value)
 
     @cached_property
-    def keys(self) -> tuple["Entry", ...]:
+    def keys(self) -> tuple[Entry, ...]:
         """The entries of a map, including those merged with ``<<``."""
         if all(pair.path[-1] != "<<" for pair in self.pairs):
             return self.pairs
@@ -127,21 +127,21 @@ class Entry:
         return tuple(entries)
 
     @property
-    def children(self) -> tuple["Entry", ...]:
+    def children(self) -> tuple[Entry, ...]:
         """The ``keys`` of a map, or the ``items`` of a list."""
         if isinstance(self.node, ScalarNode):
             return ()
         return self.keys if isinstance(self.node, MappingNode) else self.items
 
-    def _merged(self, pair: "Entry") -> Iterator["Entry"]:
+    def _merged(self, pair: Entry) -> Iterator[Entry]:
         for part in pair.items or (pair,):
             yield from Entry(self.path, part.line, part.node).keys
 
     @cached_property
-    def _by_key(self) -> dict[str | int, "Entry"]:
+    def _by_key(self) -> dict[str | int, Entry]:
         return {child.path[-1]: child for child in reversed(self.keys)}
 
-    def get(self, *path: str) -> "Entry | None":
+    def get(self, *path: str) -> Entry | None:
         """Return the entry at a relative path, or None. For a duplicate key, return the first entry."""
         entry = self
         for name in path:
@@ -150,12 +150,12 @@ class Entry:
             entry = entry._by_key[name]
         return entry
 
-    def items_at(self, *path: str) -> tuple["Entry", ...]:
+    def items_at(self, *path: str) -> tuple[Entry, ...]:
         """Return the ``retained_items`` entries of the list at a relative path, or none if there is no such list."""
         entry = self.get(*path)
         return entry.retained_items if entry else ()
 
-    def walk(self) -> Iterator["Entry"]:
+    def walk(self) -> Iterator[Entry]:
         pending = [self]
         while pending:
             entry = pending.pop()

@@ -57,7 +57,7 @@ def _has_too_many_entries(text: str, loader: Any) -> bool:
     entries = (token for token in yaml.scan(text, loader) if isinstance(token, _ENTRY_TOKENS))
     try:
         return any(islice(entries, YAML_ENTRIES, None))
-    except (yaml.YAMLError, UnicodeEncodeError):  # the parser reports these
+    except yaml.YAMLError, UnicodeEncodeError:  # the parser reports these
         return False
 
 

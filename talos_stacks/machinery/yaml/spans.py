@@ -23,7 +23,7 @@ class Span:
     start: int
     end: int
     event: Any = field(repr=False)
-    children: list["Span"] = field(default_factory=list)
+    children: list[Span] = field(default_factory=list)
     key_end: int = 0
 
     @property
@@ -46,12 +46,12 @@ class Span:
     def has_anchor(self) -> bool:
         return bool(self.event.anchor)
 
-    def walk(self) -> Iterator["Span"]:
+    def walk(self) -> Iterator[Span]:
         yield self
         for child in self.children:
             yield from child.walk()
 
-    def trail(self, path: Path) -> list["Span"]:
+    def trail(self, path: Path) -> list[Span]:
         """Return this value and the values along a path, as far as they exist."""
         child = next((child for child in self.children if child.path[-1:] == path[:1]), None)
         return [self, *(child.trail(path[1:]) if child else ())]

@@ -4,13 +4,12 @@ import posixpath
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_network
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.findings import Finding, FindingsError, Location, did_you_mean, join_names, show
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.objects import Object, normalize_host, normalize_subnet
 
-T = TypeVar("T", str, bool, dict[str, Any], list[Any])
 SECTIONS = {
     "apiServer": "kube-apiserver",
     "controllerManager": "kube-controller-manager",
@@ -136,7 +135,7 @@ class ClusterConfiguration:
     def value(self, *path: str | int) -> Any:
         return get(self._document.value, *path)
 
-    def _get(self, kind: type[T], *path: str) -> T:
+    def _get[T: (str, bool, dict[str, Any], list[Any])](self, kind: type[T], *path: str) -> T:
         value = self.value(*path)
         if value is None:
             return kind()

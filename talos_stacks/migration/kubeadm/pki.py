@@ -67,7 +67,7 @@ def unpack(text: str) -> dict[str, str]:
     """Return the files in the result of `pack`, or none for any other text, such as a secrets.yaml."""
     try:
         document = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     if not isinstance(document, dict):
         return {}

@@ -124,7 +124,7 @@ class SourceSecrets:
                 self.values[key], self._names[key] = value, name
         self.mask = KnownSecrets(self.values).mask
 
-    def without_versions(self, machines: Iterable[Machine]) -> "SourceSecrets":
+    def without_versions(self, machines: Iterable[Machine]) -> SourceSecrets:
         """Return a copy without the Talos and Kubernetes versions of the nodes, which every stack file must state."""
         versions: set[str] = set()
         for machine in machines:

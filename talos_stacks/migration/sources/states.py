@@ -55,7 +55,7 @@ def _read_state(file: str) -> Any:
         if remark := describe_lookalike(text.replace("\t", " "), error.lineno):  # JSON allows tabs
             raise CliError(f"{file}: is not valid JSON{remark}") from None
         return None
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 
@@ -153,7 +153,7 @@ def read_pulumi(
         components = {StateResource.of(entry).urn for entry in entries if entry.get("custom") is False}
         resources = [talos_provider.convert(one) for one in state if one.exists and one.urn not in components]
         secrets = [secret for one in state for secret in talos_provider.secrets_of(one)]
-    except (ValueError, TypeError, RecursionError):  # the parser's message may quote a secret
+    except ValueError, TypeError, RecursionError:  # the parser's message may quote a secret
         raise CliError(f"{file} has a malformed resource or secret; {hint}") from None
     hint = f"if the state lacks the nodes' configs, {talos_provider.FROM_NODES}"
     known = SourceSecrets(secrets, plaintext)

@@ -184,7 +184,7 @@ class PatchSetting:
         own = self.path if self.title == MAIN else v1alpha1_field_of(self.title, self.path)
         return own is not None and any(own[: len(path)] == path for path in paths)
 
-    def overlaps(self, other: "PatchSetting") -> bool:
+    def overlaps(self, other: PatchSetting) -> bool:
         """Return whether one of two settings contains the other."""
         return self.title == other.title and all(a == b for a, b in zip(self.path, other.path, strict=False))
 

@@ -46,7 +46,7 @@ class Decoding:
     """A text, and the pieces of its source that it was decoded from. The original text has no source."""
 
     text: str
-    source: "Decoding | None" = None
+    source: Decoding | None = None
     pieces: Sequence[_Piece] = ()
 
     def original_span(self, start: int, end: int) -> tuple[int, int]:

@@ -34,7 +34,7 @@ class SecretSpan:
     words: tuple[str, ...]
     value: str
 
-    def moved(self, offset: int) -> "SecretSpan":
+    def moved(self, offset: int) -> SecretSpan:
         """Return the span in a text that has ``offset`` more characters before it."""
         return replace(self, start=self.start + offset, end=self.end + offset)
 

@@ -120,7 +120,7 @@ class SourcePatch:
         return str(_STEM.findall(self.name)[0])
 
     @cached_property
-    def documents(self) -> tuple["SourceDocument", ...]:
+    def documents(self) -> tuple[SourceDocument, ...]:
         """The documents that are maps. There are none if the text is not YAML without its template actions."""
         text = self.text
         for comment in (_TEMPLATE_COMMENT, _JINJA_COMMENT):

@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Callable, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import ParamSpec, TypeVar
 
 from talos_stacks.clients.redfish import Redfish, RedfishError, RedfishSystem
 from talos_stacks.clients.talos import Client, TalosError
@@ -15,8 +14,6 @@ from talos_stacks.platforms.bare_metal.servers import BootIso, identifiers, is_r
 from talos_stacks.topology import Bmc, Node, Topology
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
-P = ParamSpec("P")
-T = TypeVar("T")
 _TIMEOUT_SECONDS = 5.0
 _THREADS = ThreadPoolExecutor(32, "redfish")
 """Separate from the default executor, in which slow BMCs would hold up the calls to Pulumi."""
@@ -28,7 +25,7 @@ def connect(bmc: Bmc, secrets: Mapping[str, str]) -> Redfish:
     return Redfish(bmc.origin, bmc.system, username, password, ca=bmc.ca, fingerprint=bmc.fingerprint)
 
 
-async def in_thread(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+async def in_thread[**P, T](call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
     """Run a blocking call to a BMC."""
     return await asyncio.get_running_loop().run_in_executor(_THREADS, partial(call, *args, **kwargs))
 

@@ -5,7 +5,7 @@ from copy import deepcopy
 from functools import partial
 from http import HTTPStatus
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.simulator.cloud import proxmox_config
 from talos_stacks.simulator.cloud.proxmox_config import Parameters, Work
@@ -16,7 +16,6 @@ from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.store import State
 
-_Result = TypeVar("_Result")
 _LONG_TASK = 0
 """The process ID of a task in the state file. Other tasks have ended by the time that their request is answered."""
 
@@ -125,7 +124,7 @@ class Vms:
         self._exit_statuses[upid] = status
         return upid
 
-    async def _change(self, number: str, change: Callable[[State], _Result]) -> _Result:
+    async def _change[T](self, number: str, change: Callable[[State], T]) -> T:
         """Change a VM in the state file, and then give its machine the new disks and power state."""
         was_running = await self._is_running(self._store.read()["vms"][number])
         with self._store.transaction() as state:

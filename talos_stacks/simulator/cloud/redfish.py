@@ -14,7 +14,7 @@ import threading
 from collections.abc import Coroutine, Iterable
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from wsgiref.types import StartResponse, WSGIEnvironment
 
 import bcrypt
@@ -31,7 +31,6 @@ from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.simulator.run import Run
 
-T = TypeVar("T")
 _HOST, _USERNAME = "127.0.0.1", "lab"
 _BCRYPT_ROUNDS = 4  # the minimum; the emulator checks the password for every request
 
@@ -98,7 +97,7 @@ class Systems(AbstractSystemsDriver):  # type: ignore[misc]
             return machine
         raise error.NotFound(f"the lab has no machine {identity}")
 
-    def _call(self, work: Coroutine[Any, Any, T]) -> T:
+    def _call[T](self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
 

@@ -7,7 +7,7 @@ import re
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError, Resource, by_token
@@ -208,13 +208,10 @@ def _values_at(value: Value, path: list[str]) -> Iterator[str]:
         yield from _values_at(value.get(path[0]), path[1:])
 
 
-CloudT = TypeVar("CloudT", bound=Cloud)
-
-
 class CloudProvider(Provider):
     """A provider whose resource types all share one cloud, which also takes its configuration."""
 
-    def __init__(self, cloud: CloudT, kinds: Iterable[Callable[[CloudT], Resource]]) -> None:
+    def __init__[CloudT: Cloud](self, cloud: CloudT, kinds: Iterable[Callable[[CloudT], Resource]]) -> None:
         self._cloud: Cloud = cloud
         self.resources = by_token(*(kind(cloud) for kind in kinds))
 

@@ -89,7 +89,7 @@ def _extensions(factory: str, schematic: str) -> list[str] | None:
     try:
         with urllib.request.urlopen(f"{factory}/schematics/{schematic}", timeout=_TIMEOUT) as response:  # noqa: S310
             document = yaml.load(response.read(_MAX_SCHEMATIC_SIZE), Loader=yaml.CSafeLoader)
-    except (urllib.error.URLError, OSError, ValueError, yaml.YAMLError):
+    except urllib.error.URLError, OSError, ValueError, yaml.YAMLError:
         return None
     listed = get(document, "customization", "systemExtensions", "officialExtensions", default=[])
     return [str(name) for name in listed] if isinstance(listed, list) else None

@@ -18,14 +18,14 @@ class Scalar:
 
 @dataclass(frozen=True)
 class ListOf:
-    item: "Type"
+    item: Type
 
 
 @dataclass(frozen=True)
 class MapOf:
     """An object with arbitrary keys and values of one type."""
 
-    item: "Type"
+    item: Type
 
 
 @dataclass(frozen=True)
@@ -33,7 +33,7 @@ class ObjectOf:
     """An object with declared properties."""
 
     name: str
-    properties: Mapping[str, "Property"] = field(hash=False)
+    properties: Mapping[str, Property] = field(hash=False)
 
 
 Type = Scalar | ListOf | MapOf | ObjectOf

@@ -69,7 +69,7 @@ def _with_stored_value(config: Value, state: Value, steps: list[str | int]) -> V
 def with_stored_zeros(planned: Value, state: Value) -> Value:
     """Return a plan that equals the state wherever neither has a value. To the SDK, zero and missing are alike."""
     if isinstance(planned, list) and isinstance(state, list) and planned:
-        return [*map(with_stored_zeros, planned, state), *planned[len(state) :]]
+        return [*map(with_stored_zeros, planned, state, strict=False), *planned[len(state) :]]
     if not isinstance(planned, dict) or not isinstance(state, dict):
         return state if not planned and not state else planned
     zeros = {name: value for name, value in state.items() if not value}

@@ -100,13 +100,13 @@ class Deployment:
     """The files of an update that has begun at ``start`` and has not succeeded."""
 
     @classmethod
-    def read(cls, run: Run) -> "Deployment":
+    def read(cls, run: Run) -> Deployment:
         return cls(**run.settings().get("deployment", {}))
 
     def save(self, run: Run) -> None:
         run.save(deployment=asdict(self))
 
-    def begin(self, files: str, entries: list[journal.Entry]) -> "Deployment":
+    def begin(self, files: str, entries: list[journal.Entry]) -> Deployment:
         """Return the record for an update to ``files``. A resumed update keeps the origin of its first attempt."""
         if not has_changes(entries[self.start :]):
             return replace(self, start=len(entries), attempt=files)

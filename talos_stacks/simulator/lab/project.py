@@ -231,7 +231,7 @@ class LabSecrets:
         """Return the encrypted lab value for the secret at ``path``."""
         try:
             value = value_at(self._previous, path)
-        except (KeyError, IndexError, TypeError):
+        except KeyError, IndexError, TypeError:
             value = None
         if isinstance(value, dict) and isinstance(value.get("secure"), str) and self._fits(value["secure"], pattern):
             return {"secure": value["secure"]}

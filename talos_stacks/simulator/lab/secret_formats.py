@@ -163,7 +163,7 @@ def formatted_secrets(cluster: Any, patches: Path, *, stack: str = "") -> dict[s
     try:
         plan, _ = unchecked_plan(load(cluster, stack=stack), patches)
         return _secret_data(plan) | _Search(plan).run()
-    except (TopologyError, ConfigError):
+    except TopologyError, ConfigError:
         return {}
 
 

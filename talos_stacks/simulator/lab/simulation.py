@@ -61,7 +61,7 @@ def _issue_certificate(run: Run, *stacks: StackFile) -> Path:
 
 
 def _start_factories(
-    stacks: Sequence[StackFile], record: Any, registry: "Registry", certificate: Path, isolated: bool
+    stacks: Sequence[StackFile], record: Any, registry: Registry, certificate: Path, isolated: bool
 ) -> str | None:
     """Serve the stacks' Image Factory URLs and return the last. Return None if a hostname cannot be redirected."""
     from talos_stacks.simulator.image_factory.factory import Factory, serve
@@ -82,7 +82,7 @@ def _start_factories(
     return stacks[-1].factory if is_complete else None
 
 
-async def _start_kubeadm_cluster(simulator: "Simulator", stack: StackFile, settings: dict[str, Any]) -> None:
+async def _start_kubeadm_cluster(simulator: Simulator, stack: StackFile, settings: dict[str, Any]) -> None:
     """Start the kubeadm cluster that the stack migrates from. It must exist before the Talos machines."""
     from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
     from talos_stacks.simulator.kubeadm.description import lacks_encryption_keys, read_cluster_spec

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import fields, replace
 from itertools import islice, product
-from typing import Any, TypeVar
+from typing import Any
 
 from talos_stacks.machineconfig.disk_settings import VolumeSettings, volume_settings
 from talos_stacks.machineconfig.link_settings import created_links, required_links
@@ -31,7 +31,6 @@ from talos_stacks.simulator.machine.links import KernelNetwork, Reference, Selec
 from talos_stacks.simulator.machine.machine_state import MachineState
 from talos_stacks.simulator.machine.settings import Settings
 
-_Device = TypeVar("_Device", Disk, Port)
 _ATTRIBUTES = {"dev_path": "name", "hardware_addr": "mac", "permanent_addr": "mac"}
 _MAX_ATTEMPTS = 2000
 _MAX_TEXT = 256  # characters
@@ -60,7 +59,7 @@ def fit_port(selector: str, port: Port) -> Port | None:
     return _fit(selector, port, lambda variant: variant.matches(selector))
 
 
-def _fit(selector: str, device: _Device, matches: Callable[[_Device], bool]) -> _Device | None:
+def _fit[Device: (Disk, Port)](selector: str, device: Device, matches: Callable[[Device], bool]) -> Device | None:
     names = [field.name for field in fields(device) if field.name not in ("readonly", "cdrom")]
     options = {name: [getattr(device, name)] for name in names}
     for test in _tests(parse_selector(selector)):

@@ -41,7 +41,7 @@ class EtcdClient:
         self._http = client
         self._headers = headers
 
-    def requiring_leader(self) -> "EtcdClient":
+    def requiring_leader(self) -> EtcdClient:
         """Return a client whose calls fail immediately, instead of waiting, on a member that has no leader."""
         return EtcdClient(self.hosts, self._http, _REQUIRE_LEADER)
 
@@ -184,7 +184,7 @@ def _error_from(response: Response) -> EtcdError:
     try:
         body = response.json()
         return EtcdError(str(body.get("message") or body.get("error")))
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return EtcdError(f"etcd answered with HTTP status {response.status}")
 
 

@@ -168,7 +168,7 @@ class Hardware:
     serial: str = ""
 
     @classmethod
-    def read(cls, raw: Mapping[str, Any]) -> "Hardware":
+    def read(cls, raw: Mapping[str, Any]) -> Hardware:
         """Parse plain data, rejecting unknown and missing keys. ``boot_media`` defaults by platform."""
         values = {**_checked_attributes(raw, Hardware)}
         if missing := [key for key in ("uuid", "name", "address") if not raw.get(key)]:

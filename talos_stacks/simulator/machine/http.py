@@ -10,7 +10,7 @@ import select
 import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 import h11
@@ -20,7 +20,7 @@ from talos_stacks.clients.talos.address_map import format_host_port
 _MAX_REQUEST_BODY = 64 * 1024 * 1024  # bytes; a response may be a whole etcd snapshot
 _READ_SIZE = 64 * 1024  # bytes
 _ACCEPT_ITERATIONS = 3  # event loop iterations from the kernel accepting a connection until the server tracks it
-_Head: TypeAlias = h11.Request | h11.Response
+type _Head = h11.Request | h11.Response
 
 _REASONS = {
     400: "BadRequest",
@@ -42,7 +42,7 @@ class Response:
     """Headers other than the content type and length."""
 
     @classmethod
-    def of(cls, value: object, status: int = 200) -> "Response":
+    def of(cls, value: object, status: int = 200) -> Response:
         return cls(status, json.dumps(value).encode())
 
     def json(self) -> Any:
@@ -136,7 +136,7 @@ class _Connection:
         self._protocol = h11.Connection(h11.CLIENT)
 
     @classmethod
-    async def open(cls, host: str, port: int, context: ssl.SSLContext, server_name: str) -> "_Connection":
+    async def open(cls, host: str, port: int, context: ssl.SSLContext, server_name: str) -> _Connection:
         return cls(*await asyncio.open_connection(host, port, ssl=context, server_hostname=server_name))
 
     @property

@@ -182,7 +182,7 @@ class VolumeManager:
             self.statuses[volume.id] = status
             can_create &= status.phase == Status.READY or not volume.needs_disk
 
-    def _provision(self, volume: Volume, status: Status, can_create: bool) -> "Status.Phase.ValueType":
+    def _provision(self, volume: Volume, status: Status, can_create: bool) -> Status.Phase.ValueType:
         """Fill in the status as far as the volume gets, and return its phase."""
         machine = self._session.machine
         if volume.type in (DIRECTORY, EXTERNAL, TMPFS):

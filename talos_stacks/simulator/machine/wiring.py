@@ -102,11 +102,11 @@ class Wiring:
         self._kernel = KernelNetwork(settings.documents, hardware.ports)
         self._declared = [*links.declared(settings.documents)]
 
-    def in_same_subnet(self, earlier: "Wiring | None") -> "Wiring | None":
+    def in_same_subnet(self, earlier: Wiring | None) -> Wiring | None:
         """Return an earlier wiring, unless the machine has left its subnet. The lab knows nothing about a new one."""
         return earlier if earlier and self._address in earlier._subnet else None
 
-    def outage(self, working: "Wiring | None") -> str:
+    def outage(self, working: Wiring | None) -> str:
         """Return why no packet gets from the operator to the machine and back, or an empty string."""
         reason = self._link_problem(working)
         if reason or working is None or not working._vlans:
@@ -114,7 +114,7 @@ class Wiring:
         problems = [self._route_problem(operator, working) for operator in working._remote_operators]
         return problems[0] if all(problems) else ""
 
-    def can_send_to(self, address: str, first: "Wiring") -> bool:
+    def can_send_to(self, address: str, first: Wiring) -> bool:
         """Return whether a packet gets to an address. The site has the routers of the ``first`` configuration."""
         hop = self._next_hop(address)
         if hop == _BLACKHOLE or self._link_problem(first):
@@ -126,7 +126,7 @@ class Wiring:
             routers.add(self._next_hop(_REMOTE[ip_address(address).version]))
         return bool(hop) and hop in routers
 
-    def _link_problem(self, working: "Wiring | None") -> str:
+    def _link_problem(self, working: Wiring | None) -> str:
         if reason := self._kernel.unreachable_reason(str(self._address)):
             return reason
         if not self._vlans:
@@ -135,7 +135,7 @@ class Wiring:
             return f"its address is {_describe(self._vlans)}, but its network is {_describe(working._vlans)}"
         return ""
 
-    def blocks_operator(self, working: "Wiring | None") -> bool:
+    def blocks_operator(self, working: Wiring | None) -> bool:
         """Return whether the firewall drops new connections to the Talos API from wherever the operator may be."""
         if working is None:
             return False
@@ -172,7 +172,7 @@ class Wiring:
         used = (reference for link in self._declared for reference in (link.name, *link.members) if reference)
         return all(self._hardware.ports[0].name not in self._kernel.resolve(reference) for reference in used)
 
-    def _route_problem(self, operator: str, working: "Wiring") -> str:
+    def _route_problem(self, operator: str, working: Wiring) -> str:
         before, now = working._next_hop(operator), self._next_hop(operator)
         if now == _BLACKHOLE:
             return "a blackhole route drops its replies"

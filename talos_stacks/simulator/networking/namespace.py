@@ -74,7 +74,7 @@ def reserve_ports(ports: Iterable[int]) -> None:
     starts = sorted(port for port in reserved if port - 1 not in reserved)
     ends = sorted(port for port in reserved if port + 1 not in reserved)
     with contextlib.suppress(OSError):
-        _RESERVED_PORTS.write_text(",".join(map("{}-{}".format, starts, ends)), encoding="utf-8")
+        _RESERVED_PORTS.write_text(",".join(map("{}-{}".format, starts, ends, strict=False)), encoding="utf-8")
 
 
 def make_all_addresses_local() -> None:

@@ -144,7 +144,7 @@ class _Rehearsal:
                     report.write_credentials(self.run)
                 self.log(report.summary(self.run, outcome, html_summary.write(self.run, self.stack, inputs, outcome)))
                 return code
-        except (control.ControlError, OSError):
+        except control.ControlError, OSError:
             if self._is_lab_intact():
                 raise
         if failure := simulator_failure(self.run):

@@ -142,7 +142,7 @@ class RehearsalInputs:
     diff: Future[CommandResult] | None
 
     @classmethod
-    def of(cls, stack: StackFile, revision: str) -> "RehearsalInputs":
+    def of(cls, stack: StackFile, revision: str) -> RehearsalInputs:
         """Start ``talos-stacks draw``, and ``diff`` if there is a revision. Both read the files immediately."""
         executor = ThreadPoolExecutor()
         drawing = executor.submit(_run_command, stack, "draw")

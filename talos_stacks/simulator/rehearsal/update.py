@@ -193,7 +193,7 @@ def _preview_plan(run: Run, stack: StackFile, on_erasures: Callable[[Description
     try:
         preview = json.loads(result.stdout)
         plan, erasures = list(preview["plan"]), preview["erasures"]
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         plan, erasures = [], None
     on_erasures(None if erasures is None else [erasure["description"] for erasure in erasures])
     return plan

@@ -1,18 +1,13 @@
 """A rule: a function that checks the relations between values in a parsed model."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from talos_stacks.findings import Finding, Path
 
-M = TypeVar("M")
-
 
 @dataclass(frozen=True)
-class Rule(Generic[M]):
+class Rule[M]:
     """A validation function for a model such as a topology, and the conditions for running it."""
 
     check: Callable[[M], Iterator[Finding]]

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import reduce
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import Finding, Location, Path, show
@@ -34,7 +34,7 @@ _ENCRYPTED_HINT = (
     ' in a patch with secret("KEY")'
 )
 
-FileReader: TypeAlias = Callable[[str], bytes]
+type FileReader = Callable[[str], bytes]
 """Returns the content of a path in the project, or raises SharedFileError."""
 
 _UNSET = object()

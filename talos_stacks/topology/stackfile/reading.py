@@ -118,7 +118,7 @@ def settings_files(name: str, folder: Path) -> tuple[Path, ...]:
     """Return the paths of a stack's file and, unless one of them is invalid, of its shared files."""
     try:
         shared = [folder / layer.file for cluster in read_clusters(name, folder) for layer in cluster.layers]
-    except (NoStackError, StackFileError):
+    except NoStackError, StackFileError:
         shared = []
     return folder / f"Pulumi.{name}.yaml", *shared
 
@@ -128,7 +128,7 @@ def project_file_errors(folder: Path, config: Mapping[str, Any]) -> list[Finding
     try:
         root, _ = syntax.parse_root(_PROJECT_FILE, limits.read_bytes(folder / _PROJECT_FILE))
         return list(_find_ignored_settings(root, config, partial(reads_config_key, folder)))
-    except (OSError, ConfigError, StackFileError):  # an inline program needs no such file, and Pulumi validates it
+    except OSError, ConfigError, StackFileError:  # an inline program needs no such file, and Pulumi validates it
         return []
 
 

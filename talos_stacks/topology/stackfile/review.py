@@ -10,7 +10,7 @@ The policy applies to a cluster after its shared files are merged, so ``extends`
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.findings import Finding, Location, Path, show
 from talos_stacks.project import PROJECT
@@ -29,7 +29,7 @@ class Permission(Enum):
     REVIEW = auto()
 
 
-Policy: TypeAlias = Permission | Mapping[str, "Policy"]
+type Policy = Permission | Mapping[str, Policy]
 """The policy of a value. The items of a list have the policy of the list."""
 ANY_NAME = "*"
 """The key for the entries of a map whose names the user chooses."""

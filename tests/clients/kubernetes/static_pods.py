@@ -22,7 +22,7 @@ class StaticPod:
     ready: bool
 
     @classmethod
-    def of(cls, pod: Mapping[str, Any]) -> "StaticPod":
+    def of(cls, pod: Mapping[str, Any]) -> StaticPod:
         metadata, status = pod["metadata"], pod.get("status") or {}
         app = (metadata.get("labels") or {}).get(_APP, "")
         containers = {item["name"]: item.get("image", "") for item in pod["spec"]["containers"]}

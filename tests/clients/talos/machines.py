@@ -1,8 +1,6 @@
 # ruff: noqa: N802 - method names come from the gRPC service
 """In-process fake Talos nodes, served over real TLS on loopback addresses. Tests set what they respond."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import gzip

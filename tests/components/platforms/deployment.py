@@ -51,7 +51,7 @@ class Deployment:
         self.build_image = AsyncMock()
         """What the program calls in place of ``ImageFactory.build``."""
 
-    def copy(self, folder: Path) -> "Deployment":
+    def copy(self, folder: Path) -> Deployment:
         """Return an independent copy of the stack and its site, which is cheaper than another first update."""
         site = Site(self.site.kind, folder, *self.site.clusters)
         if self.site.path.exists():  # Bare metal leaves nothing on its site.

@@ -133,7 +133,7 @@ def test_no_key_erases_anything_unless_it_is_retire(running, kind, deployed, top
     stack = running(kind, deployed)
     try:
         steps = stack.preview(topology)
-    except (pulumi.RunError, StepError):
+    except pulumi.RunError, StepError:
         # Without a preview, the update would have taken the steps before the error.
         assert "'retire': True" not in str(topology) and not erased(stack.steps)
         return

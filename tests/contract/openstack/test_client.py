@@ -38,30 +38,30 @@ UNAUTHORIZED = "CloudError: OpenStack failed to log in: The request you have mad
 ACTIVE = "returned 'the server is ACTIVE'"
 
 
-async def show(session: Session, case: "Case") -> str:
+async def show(session: Session, case: Case) -> str:
     return await OpenStackServer(session, *case.server).running_evidence()
 
 
-async def stop(session: Session, case: "Case") -> None:
+async def stop(session: Session, case: Case) -> None:
     await OpenStackServer(session, *case.server).stop()
 
 
-async def stop_and_wait(session: Session, case: "Case") -> str:
+async def stop_and_wait(session: Session, case: Case) -> str:
     await stop(session, case)
     await stop(session, case)
     return await show(session, case)
 
 
-def network(session: Session, case: "Case") -> ServerNetwork:
+def network(session: Session, case: Case) -> ServerNetwork:
     server, address = case.server
     return ServerNetwork(session, NodeRef("old", address), server, WaitOptions(timeout=60, backoff=case.backoff))
 
 
-async def free(session: Session, case: "Case") -> None:
+async def free(session: Session, case: Case) -> None:
     await network(session, case).free_address()
 
 
-async def leave(session: Session, case: "Case") -> None:
+async def leave(session: Session, case: Case) -> None:
     await network(session, case).leave_pool()
 
 
@@ -69,7 +69,7 @@ async def leave(session: Session, case: "Case") -> None:
 class Case:
     """An operation on a server (ID and address), a pattern for its outcome, and the settings of the cloud."""
 
-    operation: Callable[[Session, "Case"], Awaitable[object]]
+    operation: Callable[[Session, Case], Awaitable[object]]
     server: tuple[str, str]
     outcome: str
     cloud: dict[str, Any] | None = None

@@ -33,7 +33,7 @@ class Exchange:
     def response(self) -> httpx.Response:
         return httpx.Response(self.status, json=self.body, headers={"x-total-count": self.total} if self.total else {})
 
-    def as_list(self, key: str, wrapper: str | None = None) -> "Exchange":
+    def as_list(self, key: str, wrapper: str | None = None) -> Exchange:
         """Return the list that holds this one object, for a list that was not recorded."""
         collection = "pat-rules" if key == "pat_rules" else key
         path = f"{self.url.path.partition(f'/{collection}')[0]}/{collection}"

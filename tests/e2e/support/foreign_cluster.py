@@ -37,7 +37,7 @@ class ForeignCluster:
     @classmethod
     def build(
         cls, lab: Rehearsal, arguments: Sequence[str], configs: dict[str, str], capsys: pytest.CaptureFixture[str]
-    ) -> "ForeignCluster":
+    ) -> ForeignCluster:
         """Start the machines that an import with ``arguments`` finds, and send them ``configs``, by address."""
         capsys.readouterr()
         assert main([*arguments, "--name=draft", "--output=json"]) == 0

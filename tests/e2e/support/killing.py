@@ -84,19 +84,19 @@ def kill_command_when(rehearsal: Rehearsal, arguments: Sequence[str], is_reached
     eventually(lambda: not orphaned_processes(rehearsal), what="the exit of the killed update's processes")
 
 
-def background_command(rehearsal: Rehearsal, *arguments: str) -> AbstractContextManager["subprocess.Popen[bytes]"]:
+def background_command(rehearsal: Rehearsal, *arguments: str) -> AbstractContextManager[subprocess.Popen[bytes]]:
     """Start ``talos-stacks ARGUMENTS`` in a new process group, and kill that group when the block ends."""
     selection = ("--project", str(rehearsal.project), "--stack", rehearsal.stack)
     return _in_background(rehearsal, sys.executable, "-m", "talos_stacks.cli", *arguments, *selection)
 
 
-def background_up(rehearsal: Rehearsal, *options: str) -> AbstractContextManager["subprocess.Popen[bytes]"]:
+def background_up(rehearsal: Rehearsal, *options: str) -> AbstractContextManager[subprocess.Popen[bytes]]:
     """Start ``pulumi up`` in a new process group, and kill that group when the block ends."""
     return _in_background(rehearsal, *rehearsal.engine, *UP, *options)
 
 
 @contextmanager
-def _in_background(rehearsal: Rehearsal, *command: str) -> Iterator["subprocess.Popen[bytes]"]:
+def _in_background(rehearsal: Rehearsal, *command: str) -> Iterator[subprocess.Popen[bytes]]:
     with up_log(rehearsal).open("ab") as log:
         process = rehearsal.spawn(*command, stdout=log, stderr=log, start_new_session=True)
     try:
@@ -113,7 +113,7 @@ def up_log(rehearsal: Rehearsal) -> Path:
 
 
 def kill_engine_when(
-    rehearsal: Rehearsal, process: "subprocess.Popen[bytes]", pid: int, is_reached: Callable[[Progress], bool]
+    rehearsal: Rehearsal, process: subprocess.Popen[bytes], pid: int, is_reached: Callable[[Progress], bool]
 ) -> Progress | None:
     """Kill ``pid`` as soon as ``is_reached``, and return the progress. Return None if ``process`` exits first."""
     before: object = None
@@ -142,7 +142,7 @@ def _fingerprint(state_file: Path, journal_file: Path) -> tuple[int, ...]:
     return (state.st_ino, state.st_mtime_ns, state.st_size, journal.st_size)
 
 
-def lock_holder(rehearsal: Rehearsal, process: "subprocess.Popen[bytes]", command: str = "") -> int:
+def lock_holder(rehearsal: Rehearsal, process: subprocess.Popen[bytes], command: str = "") -> int:
     """Wait until Pulumi holds the stack's lock, for ``command`` if one is given, and return its process ID."""
 
     def holder() -> int | None:

@@ -70,7 +70,7 @@ class ProcessWatcher:
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._watch, daemon=True)
 
-    def __enter__(self) -> "ProcessWatcher":
+    def __enter__(self) -> ProcessWatcher:
         self._thread.start()
         return self
 

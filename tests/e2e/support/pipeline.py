@@ -27,13 +27,13 @@ def main() -> int:
     return result.returncode
 
 
-def run_github_command(api: Api, folder: Path, *arguments: str) -> "subprocess.CompletedProcess[bytes]":
+def run_github_command(api: Api, folder: Path, *arguments: str) -> subprocess.CompletedProcess[bytes]:
     event = folder / "event.json"
     event.write_text(json.dumps({"pull_request": {"number": 3}}))
     return subprocess.run(["pipelines/run", *arguments], env=os.environ | api.github(str(event)), check=False)
 
 
-def run_gitlab_job(api: Api, folder: Path, *arguments: str) -> "subprocess.CompletedProcess[bytes]":
+def run_gitlab_job(api: Api, folder: Path, *arguments: str) -> subprocess.CompletedProcess[bytes]:
     """Run a job. Only jobs in the environments preview/* get the token."""
     token = {"type": "variable", "values": {"preview/*": TOKEN}}
     (folder / ".gitlab-ci-local").mkdir(exist_ok=True)

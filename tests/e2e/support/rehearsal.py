@@ -98,7 +98,7 @@ class Rehearsal:
         lifecycle.start(self.run, read(self.stack, self.project), print)
 
     @contextmanager
-    def deployed(self) -> Iterator["Rehearsal"]:
+    def deployed(self) -> Iterator[Rehearsal]:
         """Start the lab, deploy the foundation and the cluster, and stop the lab when the block ends."""
         self.start()
         try:
@@ -138,7 +138,7 @@ class Rehearsal:
         )
         return result.stdout + (result.stderr if fails else "")
 
-    def execute(self, *command: str, stdin: str | None = None) -> "subprocess.CompletedProcess[str]":
+    def execute(self, *command: str, stdin: str | None = None) -> subprocess.CompletedProcess[str]:
         """Run a command in the lab and return its result. This is `talos-stacks lab run` without the start-up time."""
         return subprocess.run(
             wrap_command(self.run, command),
@@ -151,7 +151,7 @@ class Rehearsal:
             check=False,
         )
 
-    def spawn(self, *command: str, **options: Any) -> "subprocess.Popen[Any]":
+    def spawn(self, *command: str, **options: Any) -> subprocess.Popen[Any]:
         """Start a command in the lab, with options for ``subprocess.Popen``."""
         environment = self.run.environment() | ENVIRONMENT
         return subprocess.Popen(wrap_command(self.run, command), cwd=CHECKOUT, env=environment, **options)
@@ -160,7 +160,7 @@ class Rehearsal:
         """Run ``talos-stacks`` on this project through ``command``, by default on this stack."""
         return self.command(*self._cli_command(arguments, stack or self.stack), fails=fails)
 
-    def cli_result(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    def cli_result(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Run ``talos-stacks`` on this stack and return its result."""
         return self.execute(*self._cli_command(arguments, self.stack))
 

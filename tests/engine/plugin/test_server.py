@@ -39,7 +39,7 @@ def plugin() -> Iterator[Any]:
         assert process.wait(60) == 0
 
 
-def start(command: list[str]) -> "subprocess.Popen[str]":
+def start(command: list[str]) -> subprocess.Popen[str]:
     environment = os.environ | {"PYTHONPATH": str(ROOT)}
     return subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment)
 
@@ -56,7 +56,7 @@ def diff(plugin: Any, state: dict[str, Any]) -> Any:
     return plugin.Diff(proto.DiffRequest(id="worker-01", urn=URN, olds=olds, news=news))
 
 
-def details(error: "pytest.ExceptionInfo[grpc.RpcError]") -> str:
+def details(error: pytest.ExceptionInfo[grpc.RpcError]) -> str:
     return str(error.value.details())
 
 

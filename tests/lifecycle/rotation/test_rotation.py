@@ -143,7 +143,7 @@ class Rotation:
     messages: list[str] = field(default_factory=list)
 
     @classmethod
-    def of(cls, lab: Lab) -> "Rotation":
+    def of(cls, lab: Lab) -> Rotation:
         """Rotate the token once, and the Talos and Kubernetes CAs to P-384."""
         os, k8s, token = lab.secrets.os, lab.secrets.k8s, lab.secrets.bootstrap_token
         talos, kubernetes = generate_talos_ca(NOW, "v1.15"), generate_kubernetes_ca(NOW, "v1.15")

@@ -100,7 +100,7 @@ class _Server(ThreadingHTTPServer):
 
 
 class _Handler(BaseHTTPRequestHandler):
-    server: "_Server"
+    server: _Server
 
     def respond(self, status: int, body: bytes = b"", **headers: str) -> None:
         self.server.bucket.headers.append(f"{self.requestline}\n{self.headers}")

@@ -54,7 +54,7 @@ class TalosUpgrade:
             **fields,
         )
 
-    def again(self) -> "TalosUpgrade":
+    def again(self) -> TalosUpgrade:
         """Return the same upgrade with the default timeout."""
         copy = TalosUpgrade(self.lab, self.machine.name)
         copy.version, copy.since = self.version, self.since

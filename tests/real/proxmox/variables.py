@@ -42,7 +42,7 @@ def read_token(values: Mapping[str, str], errors: list[str]) -> str:
         return ""
     try:
         token = Path(values[name]).expanduser().read_text().strip()
-    except (OSError, ValueError, RuntimeError):
+    except OSError, ValueError, RuntimeError:
         errors.append(f"{name}: cannot read the file; set the variable to {REQUIRED[name]}")
         return ""
     if not is_token(token):

@@ -25,7 +25,7 @@ class Machine:
 
     authority: Authority = field(default_factory=Authority)
     port: int = 0
-    mode: "machine_pb2.ApplyConfigurationRequest.Mode.ValueType" = Mode.NO_REBOOT
+    mode: machine_pb2.ApplyConfigurationRequest.Mode.ValueType = Mode.NO_REBOOT
     fail: Fail = lambda call, times: None
     calls: list[str] = field(default_factory=list)
     requests: list[Any] = field(default_factory=list)

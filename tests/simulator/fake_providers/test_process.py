@@ -22,7 +22,7 @@ pytestmark = pytest.mark.exhaustive
 
 
 @contextmanager
-def start_plugin(package: str, engine: str) -> Iterator[tuple["subprocess.Popen[str]", Any]]:
+def start_plugin(package: str, engine: str) -> Iterator[tuple[subprocess.Popen[str], Any]]:
     command = [sys.executable, "-m", "talos_stacks.simulator.fake_providers", package, engine]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         try:

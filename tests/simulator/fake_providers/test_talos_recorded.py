@@ -44,7 +44,7 @@ class Machine:
     def __init__(self, *_: Any, **__: Any) -> None:
         pass
 
-    async def __aenter__(self) -> "Machine":
+    async def __aenter__(self) -> Machine:
         return self
 
     async def __aexit__(self, *_: object) -> None:

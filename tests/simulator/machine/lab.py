@@ -245,7 +245,7 @@ class Lab:
         """Return whether the Talos API responds to an authenticated client."""
         try:
             return bool((await self.call(machine, "Version")).messages)
-        except (OSError, StreamTerminatedError):
+        except OSError, StreamTerminatedError:
             return False
 
     async def apply(self, machine: SimulatedMachine, text: str, mode: Any = Mode.AUTO, **options: Any) -> Any:
@@ -262,7 +262,7 @@ class Lab:
         async def accepted() -> bool:
             try:
                 await self.call(machine, "Bootstrap", BootstrapRequest())
-            except (OSError, GRPCError, StreamTerminatedError):
+            except OSError, GRPCError, StreamTerminatedError:
                 return False
             return True
 

@@ -171,7 +171,7 @@ async def test_new_cert_san_takes_effect_without_reboot(lab: Lab) -> None:
             _, writer = await asyncio.open_connection(
                 machine.hardware.address, 50000, ssl=context, server_hostname=extra
             )
-        except (ssl.SSLError, OSError):
+        except ssl.SSLError, OSError:
             return False
         writer.close()
         return True

@@ -55,7 +55,7 @@ class Lab:
             *arguments,
         ]
 
-    def __call__(self, *arguments: str, **variables: str) -> "subprocess.CompletedProcess[str]":
+    def __call__(self, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             self.command(*arguments),
             cwd=ROOT,

@@ -72,7 +72,7 @@ def sealed(tmp_path: Path) -> Iterator[int]:
     process.communicate()
 
 
-def inside(pid: int, *command: str) -> "subprocess.CompletedProcess[str]":
+def inside(pid: int, *command: str) -> subprocess.CompletedProcess[str]:
     enter = [sys.executable, "-m", "talos_stacks.simulator.networking.namespace", str(pid), *command]
     return subprocess.run(enter, capture_output=True, text=True, cwd=ROOT / "tests", timeout=60)
 

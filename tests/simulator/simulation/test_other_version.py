@@ -48,7 +48,7 @@ def spawn(tmp_path: Path) -> Iterator[Spawn]:
     (tmp_path / "old.py").write_text(OLD_SIMULATOR)
     with ExitStack() as cleanup:
 
-        def start(*arguments: str) -> "subprocess.Popen[bytes]":
+        def start(*arguments: str) -> subprocess.Popen[bytes]:
             process = subprocess.Popen(
                 [sys.executable, *arguments],
                 cwd=tmp_path,

@@ -36,7 +36,7 @@ class Bmc:
         try:
             async with asyncio.timeout(10):
                 return await self._world.memory.serve(call, partial(method, *arguments, **options))
-        except (LostConnectionError, TimeoutError):
+        except LostConnectionError, TimeoutError:
             raise RedfishError("the BMC does not respond", "check bmc.url") from None
 
     def read(self):

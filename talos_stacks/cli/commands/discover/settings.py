@@ -5,7 +5,7 @@ import re
 import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.cli.commands.discover.machine import NOT_LOCAL, DiscoveredMachine, describe_disk, plain
 from talos_stacks.clients.talos.hardware import Disk
@@ -81,7 +81,7 @@ def _identifiers(disk: Disk, *, is_shared: bool) -> Iterator[tuple[str, str]]:
     yield from (("path", link) for link in sorted(disk.symlinks))
 
 
-Ask: TypeAlias = Callable[[str, tuple[str, ...]], int | None]
+type Ask = Callable[[str, tuple[str, ...]], int | None]
 """Takes a question and its options, and returns the index of the answer, or None."""
 _BOND_MODES = ("balance-rr", "active-backup", "balance-xor", "broadcast", "802.3ad", "balance-tlb", "balance-alb")
 """In the order of the kernel's numbers."""

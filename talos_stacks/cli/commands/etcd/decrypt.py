@@ -43,7 +43,7 @@ def read_identity(file: Path) -> str:
     """Return the content of an age identity file. Raises CliError."""
     try:
         return file.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         raise CliError(f"cannot read {file}; pass a file written by age-keygen") from None
 
 

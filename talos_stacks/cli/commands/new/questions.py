@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import IPv4Address, IPv4Network, ip_network
 from itertools import chain
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.terminal import print_progress, print_question
@@ -16,7 +16,7 @@ from talos_stacks.topology.loader import find_invalid_values
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.port_forwards import SPAN
 
-Answers: TypeAlias = Mapping[str, str]
+type Answers = Mapping[str, str]
 FOUND, FOUND_SUBNETS, FOUND_GATEWAYS = "discovered", "discovered subnets", "discovered gateways"
 """The answers that discovery gives, each with values that spaces separate."""
 DISCOVERED_KEYS = ("network.interface", "nodes.installDisk")
@@ -85,7 +85,7 @@ def _nth_address(number: int) -> Callable[[Answers], str]:
     def default(answers: Answers) -> str:
         try:
             return str(IPv4Network(answers["network.nodes"])[number])
-        except (ValueError, IndexError):
+        except ValueError, IndexError:
             return ""
 
     return default

@@ -199,7 +199,7 @@ class _Form:
         for key, text in self.answers.items():
             try:
                 copying.set_value(cluster, key, _parse(text, self.values.get(key)))
-            except (LookupError, TypeError, AttributeError):
+            except LookupError, TypeError, AttributeError:
                 raise CliError(f"--set {format_path(key)}: the stack file has no place for this key") from None
             addresses = zip(split_words(_text(self.values.get(key, ""))), split_words(text), strict=False)
             if (host := dict(addresses).get(self._endpoint_host())) and _ENDPOINT not in self.answers:

@@ -188,7 +188,7 @@ def _has_next_topology(stack: StackFile, state: StackState) -> bool:
 def _valid_topology(stack: StackFile) -> Topology | None:
     try:
         return load(stack.cluster)
-    except (CliError, TopologyError):  # It is a foundation, or the program completes it, or the preview has errors.
+    except CliError, TopologyError:  # It is a foundation, or the program completes it, or the preview has errors.
         return None
 
 

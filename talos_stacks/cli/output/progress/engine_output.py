@@ -7,13 +7,13 @@ standard output, is never parsed. Source: Pulumi v3.274.1, sdk/go/common/apitype
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.core.progress import WARNING_PREFIX, EventKind, ProgressEvent
 from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.core.secrets.masking import mask
 
-Event: TypeAlias = Mapping[str, Any]
+type Event = Mapping[str, Any]
 _ERROR_PREFIX = "error: "
 _HOOK = re.compile(r'(?P<when>before|after) hook "[^"]*" failed: ')
 """What Pulumi puts before the error of a hook (pkg/resource/deploy/deployment.go)."""

@@ -34,7 +34,7 @@ class Call:
         reset_guard: What removes the nodes in the destroy of a bare-metal cluster.
     """
 
-    identity: Callable[[], "Credentials"]
+    identity: Callable[[], Credentials]
     report: Callable[[str], None]
     keys: Mapping[str, str] = field(default_factory=dict, repr=False)
     cloud: str = field(default="", repr=False)
@@ -43,10 +43,10 @@ class Call:
     roster: Roster = field(default_factory=Roster)
     stack: str = ""
     warned: set[str] = field(default_factory=set)
-    reset_guard: "ResetGuard | None" = None
+    reset_guard: ResetGuard | None = None
 
     @property
-    def credentials(self) -> "Credentials":
+    def credentials(self) -> Credentials:
         """The Talos credentials from the provider configuration. Raises OperationError if there are none."""
         return self.identity()
 

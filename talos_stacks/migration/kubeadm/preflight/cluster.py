@@ -41,7 +41,7 @@ class MigrationTarget:
     """The machine configs of the stack's control plane nodes, by name. Only an update has them."""
 
     @classmethod
-    def of(cls, topology: Topology, now: datetime, token: str = "") -> "MigrationTarget":
+    def of(cls, topology: Topology, now: datetime, token: str = "") -> MigrationTarget:
         has_firewall = topology.firewall is not None or topology.platform.has_security_groups
         newest = max(map(topology.talos_of, topology.controlplanes))
         return cls(newest, now, token, has_firewall and topology.network.cni_ports is None, topology)

@@ -105,7 +105,7 @@ def _parse_certificates(texts: Iterable[tuple[Location, str]]) -> Iterator[_Cert
         try:
             parsed = x509.load_pem_x509_certificate(text.encode())
             names = parsed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-        except (ValueError, x509.ExtensionNotFound):
+        except ValueError, x509.ExtensionNotFound:
             continue
         sans = {*names.get_values_for_type(x509.DNSName), *map(str, names.get_values_for_type(x509.IPAddress))}
         if _API_SERVER_SAN in sans:

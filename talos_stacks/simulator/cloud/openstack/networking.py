@@ -181,7 +181,7 @@ def _allows(rule: Mapping[str, Any], number: int, source: IPv4Address) -> bool:
 class _Translation(LoadBalancer):
     """Passes connections to the address of a Neutron port, if its security groups admit them."""
 
-    def __init__(self, address: str, number: int, find_port: Callable[[], str], floating_ips: "FloatingIps") -> None:
+    def __init__(self, address: str, number: int, find_port: Callable[[], str], floating_ips: FloatingIps) -> None:
         super().__init__((), number)
         self._address = address
         self._find_port = find_port

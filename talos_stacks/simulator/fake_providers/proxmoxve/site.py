@@ -229,7 +229,7 @@ def _read_description() -> Mapping[str, Any]:
         return {}
     try:
         description = yaml.safe_load(Path(path).read_text(encoding="utf-8"))
-    except (OSError, yaml.YAMLError):
+    except OSError, yaml.YAMLError:
         description = None
     if not isinstance(description, dict):
         raise ProviderError(

@@ -5,7 +5,6 @@ import base64
 import binascii
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
-from typing import TypeVar
 
 import pulumiverse_talos
 from cryptography import x509
@@ -47,8 +46,7 @@ BOOTSTRAP = resource_schema(machine.Bootstrap, SECRETS)
 KUBECONFIG = resource_schema(cluster.Kubeconfig, SECRETS)
 SCHEMATIC = resource_schema(imagefactory.Schematic, SECRETS)
 
-T = TypeVar("T")
-Operation = Callable[[Client], Awaitable[T]]
+type Operation[T] = Callable[[Client], Awaitable[T]]
 
 _DEFAULT_TIMEOUT = 600.0  # seconds
 NO_DEADLINE = 86400.0
@@ -113,7 +111,7 @@ def timeout_of(properties: Properties, operation: str) -> float:
     return nanoseconds / 1e9
 
 
-async def call_in_any_mode(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
+async def call_in_any_mode[T](properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
     """Call a node without credentials in maintenance mode, and with them otherwise. Raises TalosError.
 
     Like the real provider, this first lists the disks without a client certificate, to tell the two apart.
@@ -125,7 +123,7 @@ async def call_in_any_mode(properties: Properties, credentials: Credentials, ope
         return await operation(client)
 
 
-async def call_authenticated(properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
+async def call_authenticated[T](properties: Properties, credentials: Credentials, operation: Operation[T]) -> T:
     """Call a node with the client certificate. Raises TalosError."""
     async with _client(properties, credentials) as client:
         return await operation(client)
@@ -148,7 +146,7 @@ def _client(properties: Properties, credentials: Credentials | None, timeout: fl
         raise ProviderError(f"the client configuration cannot be used: {error}") from error
 
 
-async def retry(attempt: Callable[[], Awaitable[T]], seconds: float, error_prefix: str) -> T:
+async def retry[T](attempt: Callable[[], Awaitable[T]], seconds: float, error_prefix: str) -> T:
     """Retry until success or for ``seconds``. Raises ProviderError with the node's last error.
 
     Like the real provider, this retries any error but InvalidArgument.

@@ -116,8 +116,8 @@ def _rejection(session: BootSession, error: ConfigRejectedError) -> GRPCError:
 
 
 def _resolve_mode(
-    session: BootSession, requested: "Mode.ValueType", text: str, settings: Settings
-) -> "tuple[Mode.ValueType, str]":
+    session: BootSession, requested: Mode.ValueType, text: str, settings: Settings
+) -> tuple[Mode.ValueType, str]:
     never_reboots = _minor(session) >= releases.NEVER_REBOOTS
     reboot_paths = needs_reboot(session.settings, settings) if session.configured and not never_reboots else ()
     if session.configured and never_reboots and requested == Request.REBOOT:
@@ -141,7 +141,7 @@ def _reboot_required_message(session: BootSession, text: str) -> str:
     return f"this config change can't be applied in immediate mode\ndiff:\n{configuration.diff(session.text, text)}"
 
 
-def _commit(session: BootSession, request: Request, mode: "Mode.ValueType", text: str, settings: Settings) -> None:
+def _commit(session: BootSession, request: Request, mode: Mode.ValueType, text: str, settings: Settings) -> None:
     if mode != Request.TRY:
         if session.machine.disk.installed and session.fault("full-disk"):
             raise GRPCError(Status.UNKNOWN, "error writing the configuration: no space left on device")
@@ -160,7 +160,7 @@ def _try_seconds(request: Request) -> float:
     return request.try_mode_timeout.ToTimedelta().total_seconds() if is_set else _TRY_TIMEOUT
 
 
-def _record(session: BootSession, settings: Settings, mode: "Mode.ValueType") -> None:
+def _record(session: BootSession, settings: Settings, mode: Mode.ValueType) -> None:
     session.record(
         JournalEvent.CONFIGURATION,
         mode=Mode.Name(mode),
@@ -170,5 +170,5 @@ def _record(session: BootSession, settings: Settings, mode: "Mode.ValueType") ->
     )
 
 
-def _response(mode: "Mode.ValueType", details: str, warnings: tuple[str, ...]) -> ApplyConfigurationResponse:
+def _response(mode: Mode.ValueType, details: str, warnings: tuple[str, ...]) -> ApplyConfigurationResponse:
     return ApplyConfigurationResponse(messages=[ApplyConfiguration(mode=mode, mode_details=details, warnings=warnings)])

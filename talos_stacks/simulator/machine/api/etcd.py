@@ -6,7 +6,6 @@ Status codes and messages come from the recordings in tests/contract and from Ta
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from typing import TypeVar
 
 from grpclib import GRPCError, Status
 
@@ -19,14 +18,13 @@ from talos_stacks.simulator.machine.api.lifecycle import require_control_plane
 from talos_stacks.simulator.machine.etcd_client import EtcdError, EtcdUnreachableError, Member
 from talos_stacks.simulator.machine.services.etcd import Etcd
 
-T = TypeVar("T")
 _PATH = "/machine.MachineService"
 _CHUNK = 1024  # bytes: the default of Talos's pkg/chunker/stream
 _RECONNECT = 0.1  # real seconds
 _NOT_FOUND = "member not found"
 
 
-async def _query(call: Call, name: str, query: Callable[[Etcd], Awaitable[T]], prefix: str = "") -> T:
+async def _query[T](call: Call, name: str, query: Callable[[Etcd], Awaitable[T]], prefix: str = "") -> T:
     """Run a query as Talos's etcd client does.
 
     While no endpoint answers, the call hangs until the caller's deadline (recording controlplane-before-bootstrap).

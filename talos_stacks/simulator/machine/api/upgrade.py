@@ -214,7 +214,7 @@ async def upgrade(call: Call) -> AsyncIterator[lifecycle_pb2.LifecycleServiceUpg
             return
 
 
-async def _install(session: BootSession, image: str, updates: "asyncio.Queue[Progress]") -> None:
+async def _install(session: BootSession, image: str, updates: asyncio.Queue[Progress]) -> None:
     def log(text: str) -> None:
         for start in range(0, len(text) + 1, _CHUNK):
             updates.put_nowait(Progress(message=f"{text}\n"[start : start + _CHUNK]))

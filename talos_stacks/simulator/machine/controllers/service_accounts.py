@@ -52,7 +52,7 @@ def is_current(text: bytes, ca: CertificateAuthority, roles: Collection[str], no
         certificate = x509.load_pem_x509_certificate(base64.b64decode(context["crt"]))
         if (base64.b64decode(context["ca"]), context["endpoints"]) != (ca.crt, _ENDPOINTS):
             return False
-    except (yaml.YAMLError, LookupError, TypeError, ValueError):
+    except yaml.YAMLError, LookupError, TypeError, ValueError:
         return False
     issued_roles = {name.value for name in certificate.subject.get_attributes_for_oid(NameOID.ORGANIZATION_NAME)}
     return issued_roles == set(roles) and _RENEWAL <= certificate.not_valid_after_utc - now <= _LIFETIME

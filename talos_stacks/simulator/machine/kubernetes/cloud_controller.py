@@ -6,7 +6,7 @@ Scaleway's also gets its arguments and Secrets checked. Any other is taken to fi
 import base64
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from talos_stacks.clients.kubernetes.addons import is_cloud_controller
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
@@ -25,7 +25,7 @@ _REQUIRED_VARIABLES = {
 }
 _KUBE_PRISM = ("localhost", "7445")
 _LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases"
-KubeletRequest: TypeAlias = Callable[..., Awaitable[Response | None]]
+type KubeletRequest = Callable[..., Awaitable[Response | None]]
 """Sends a request to an API server with the kubelet's credentials: path, method, body."""
 
 
@@ -114,7 +114,7 @@ class CloudController:
                 response = await send_request(
                     host, port, context, path, server_name=self._host.server_name(), **options
                 )
-            except (OSError, TimeoutError):
+            except OSError, TimeoutError:
                 continue
             if response.status not in (200, 201, tolerated):
                 raise ControllerError(f"{method} {path}: {response.json()['message']}")

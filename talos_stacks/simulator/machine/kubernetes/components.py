@@ -124,7 +124,7 @@ class ControlPlaneProcesses(ABC):
             return await self._client.request(
                 self.address, KUBERNETES_API_PORT, path, method=method, body=body, headers=headers
             )
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             return None
 
     async def _supervise(self, name: str) -> None:

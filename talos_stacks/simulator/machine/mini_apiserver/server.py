@@ -175,7 +175,7 @@ class KubeApi:
             return await self._serve_objects(path, request)
         except EtcdError as error:
             return failure(500, str(error))
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             return failure(
                 400, "invalid request body; the lab reads JSON, as from `kubectl create --validate=false -f`"
             )

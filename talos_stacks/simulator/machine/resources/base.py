@@ -19,7 +19,7 @@ class ResourceContext(ServiceContext, Protocol):
     """The state of a boot session that resources are computed from."""
 
     boot_id: str
-    versions: "Versions"
+    versions: Versions
     links: dict[str, LinkStatusSpec]
     volumes: VolumeManager
     install_status: UnattendedInstallStatusSpec

@@ -26,7 +26,7 @@ class ServiceSpec:
     ca_fingerprint: str
 
     @classmethod
-    def of(cls, session: BootContext) -> "ServiceSpec":
+    def of(cls, session: BootContext) -> ServiceSpec:
         etcd = session.settings.component("etcd")
         subnets = etcd.get("listenSubnets") or etcd.get("advertisedSubnets")
         return cls(

@@ -1,7 +1,5 @@
 """The ``foundation`` key of a stack file: shared infrastructure for clusters, and the outputs that they read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address
 from typing import Annotated, ClassVar, Literal

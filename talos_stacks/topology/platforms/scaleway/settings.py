@@ -119,7 +119,7 @@ def is_zone_name(name: str) -> bool:
     return re.fullmatch(_ZONE, name) is not None
 
 
-def _gateway_ports(forwards: "TalosApi", topology: Topology) -> Iterable[str]:
+def _gateway_ports(forwards: TalosApi, topology: Topology) -> Iterable[str]:
     return forwarded_addresses(topology).values() if forwards.open else ()
 
 
