@@ -1,16 +1,26 @@
 """Pulumi components: the only code that registers resources.
 
-``exports`` lists the public API. Start reading at ``cluster``, which creates all other components.
+``talos_stacks`` exports the names below. Start reading at ``cluster``, which creates all other components.
 
 The package is imported as ``talos_stacks.components``, so its modules import each other relatively.
 """
 
-from typing import TYPE_CHECKING
-
 from talos_stacks.state.report import start_report
 
-if TYPE_CHECKING:
-    from .exports import *  # noqa: F403
+lazy from .bring_up import BringUp, BringUpArgs
+lazy from .cluster import Cluster, ClusterBase, NodeInfo
+lazy from .cluster_args import ClusterArgs
+lazy from .foundation.foundation import Foundation
+lazy from .images import BootImages, BootImagesArgs
+lazy from .inputs.topology import TopologyInput
+lazy from .machine_config import MachineConfig, MachineConfigArgs
+lazy from .machine_secrets import MachineSecrets, MachineSecretsArgs
+lazy from .machines import Platform, PlatformArgs
+lazy from .program import main as run_program
+lazy from .program import tune_process
+lazy from .runtime.registry import machine_options
+lazy from .stack import StackConfig, load_stack
+lazy from .testing import MockedStack, run_with_mocks
 
 if __name__ == "components":
     raise ImportError("import talos_stacks.components instead of components, which would load every class twice")

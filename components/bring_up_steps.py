@@ -19,6 +19,8 @@ from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state.deployed import IS_NEW, MIGRATED, STOP_FOR_EARLIER_RELEASES
 from talos_stacks.topology import Node
 from talos_stacks.topology.port_forwards import talosctl_endpoints
+lazy from talos_stacks.lifecycle.manifests.run import record_new_cluster
+lazy from talos_stacks.lifecycle.rollout import usable_cluster
 
 from .changes.config_impact import ConfigImpactReporter, ConfigValues, bootstrap_hooks, manifest_hooks, secret_hooks
 from .changes.nodes import replacement_hooks
@@ -47,6 +49,8 @@ from .talos_resources import TalosResources
 from .update.checks import CheckedChange
 from .update.machines import Machines
 from .update.shared import SharedResources
+lazy from .rollout.import_gate import ImportGate
+lazy from .rollout.kubeadm_admins import bind_kubeadm_admins
 
 _merge_hooks = pulumi.ResourceHookBinding.merge
 
@@ -122,8 +126,6 @@ class BringUpSteps:
     def _import_gate(self) -> pulumi.ResourceHookBinding:
         if not may_find_running_nodes(self._topology, self._deployed):
             return pulumi.ResourceHookBinding()
-        from .rollout.import_gate import ImportGate  # not needed after the first update
-
         return ImportGate(self._topology, self._deployed, self._rollout, self._shared.credentials).hooks
 
     def _add_children(self) -> pulumi.Output[str]:
@@ -394,9 +396,6 @@ class BringUpSteps:
 
     async def _wait_until_usable(self, credentials: Credentials, wait_options: WaitOptions) -> None:
         """A cluster that is imported or migrated already runs, so what fails there does not block."""
-        from talos_stacks.lifecycle.manifests.run import record_new_cluster  # these are slow to import
-        from talos_stacks.lifecycle.rollout import usable_cluster
-
         if self._migration:
             return
         is_first = not self._deployed.kubeconfig
@@ -407,8 +406,6 @@ class BringUpSteps:
         shown = visible_manifests(self._plan)
         await wait_for_first_manifests(self._topology.controlplanes, shown, credentials, wait_options)
         if is_first and self._deployed.is_from_pki and not self._change.recovery:  # A snapshot brings its own bindings.
-            from .rollout.kubeadm_admins import bind_kubeadm_admins
-
             await bind_kubeadm_admins(self._changing, credentials, wait_options)
         if is_first:
             unlisted = [item for objects in self._plan.bootstrap_objects.values() for item in objects]

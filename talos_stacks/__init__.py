@@ -6,32 +6,124 @@ Any Pulumi program can declare a cluster::
 
     cluster = Cluster("main", ClusterArgs.from_config())
 
-The components and their argument types are listed in ``components/exports.py``. They load on first use, so that the
-commands start without the Pulumi SDK.
+The components and their argument types load on first use, so that the commands start without the Pulumi SDK.
 
 Existing projects call the functions below. Never add a submodule with one of their names: importing it would replace
 the function.
 """
 
-import runpy
-from importlib import import_module
-from types import ModuleType
-from typing import TYPE_CHECKING
+lazy import runpy
 
 from talos_stacks.core import process
-from talos_stacks.core.process import lazy_exports
-
-if TYPE_CHECKING:
-    from talos_stacks.components import *  # noqa: F403
-else:
-    __getattr__ = lazy_exports(__name__, f"{__name__}.components.exports")
+lazy from talos_stacks.components import (
+    BootImages,
+    BootImagesArgs,
+    BringUp,
+    BringUpArgs,
+    Cluster,
+    ClusterArgs,
+    ClusterBase,
+    Foundation,
+    MachineConfig,
+    MachineConfigArgs,
+    MachineSecrets,
+    MachineSecretsArgs,
+    MockedStack,
+    NodeInfo,
+    Platform,
+    PlatformArgs,
+    StackConfig,
+    TopologyInput,
+    load_stack,
+    machine_options,
+    run_with_mocks,
+)
+lazy from talos_stacks.components import run_program as _run_program
+lazy from talos_stacks.components import tune_process as _tune_process
+lazy from talos_stacks.topology.inputs import (
+    ApiServerArgs,
+    BackupArgs,
+    BareMetalNodeArgs,
+    BareMetalSettingsArgs,
+    BlockVolumeArgs,
+    BmcArgs,
+    BondArgs,
+    BootstrapArgs,
+    BootVolumeArgs,
+    BridgeArgs,
+    ChartArgs,
+    ClusterNetworkArgs,
+    CniPortsArgs,
+    CustomizationArgs,
+    DataDiskArgs,
+    DataVolumeArgs,
+    DiskArgs,
+    DiskEncryptionArgs,
+    DrainArgs,
+    FilesystemVolumeArgs,
+    FirewallArgs,
+    FloatingGatewayArgs,
+    ForwardedApisArgs,
+    GatewayArgs,
+    GitopsArgs,
+    HealthCheckArgs,
+    ImageArgs,
+    InstanceArgs,
+    KubeadmArgs,
+    KubeadmNodeArgs,
+    KubeletArgs,
+    KubernetesApiArgs,
+    LinkArgs,
+    ManifestsArgs,
+    MetaValueArgs,
+    NetworkDeviceArgs,
+    OidcArgs,
+    OpenStackNodeArgs,
+    OpenStackSettingsArgs,
+    OtherLinkArgs,
+    OtherVlanArgs,
+    OverlayArgs,
+    OwnRoleArgs,
+    PciDeviceArgs,
+    PlacementGroupsArgs,
+    PredecessorArgs,
+    PreflightWaiverArgs,
+    ProxmoxNodeArgs,
+    ProxmoxSettingsArgs,
+    ProxyArgs,
+    RemoteAccessArgs,
+    ResetArgs,
+    RolloutArgs,
+    RootVolumeArgs,
+    RotationsArgs,
+    RouteArgs,
+    ScalewayNodeArgs,
+    ScalewaySettingsArgs,
+    SecretsArgs,
+    SecureBootCustomizationArgs,
+    SelectedPortArgs,
+    ServerGroupsArgs,
+    ServingCertificatesArgs,
+    SubnetArgs,
+    TalosApiArgs,
+    TopologyArgs,
+    UserArgs,
+    VersionsArgs,
+    VlanArgs,
+    VmDiskArgs,
+    VolumeArgs,
+    WaiverArgs,
+    WorkloadCheckArgs,
+    WorkloadPortsArgs,
+    ZoneArgs,
+)
 
 process.complete_pulumi_sdk()  # here, because a program can fail before it uses a component
 
 
 def program() -> None:
     """Run the standard Pulumi program: deploy what the stack file describes, and export the outputs."""
-    _program_module().main()
+    _run_program()
 
 
 def tune_process() -> None:
@@ -40,11 +132,7 @@ def tune_process() -> None:
     This changes the whole process: the garbage collector runs less often and not at exit, Ctrl-C prints no traceback,
     and the SDK sends no debug logs or stack traces unless ``TALOS_STACKS_DEBUG`` is set.
     """
-    _program_module().tune_process()
-
-
-def _program_module() -> ModuleType:
-    return import_module("talos_stacks.components.program")
+    _tune_process()
 
 
 def provider() -> None:

@@ -5,7 +5,6 @@ import os
 import sys
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import pytest
 import pytest_asyncio
@@ -16,12 +15,11 @@ from xdist.scheduler import LoadFileScheduling
 
 from talos_stacks.core.environment import JOB_VARIABLES
 from talos_stacks.core.secrets import masking
+from tests.lazy_imports import load_everything
 from tests.network import allow_loopback_only
 from tests.refused_modules import REASON
 from tests.without_lab import without_lab
-
-if TYPE_CHECKING:
-    from tests.simulator.machine.lab import Lab
+lazy from tests.simulator.machine.lab import Lab
 
 pytest_plugins = (
     "pytester",
@@ -89,8 +87,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Modules and tests live until the end, so the garbage collector can skip them."""
-    gc.freeze()
+    load_everything()
+    gc.freeze()  # Modules and tests live until the end, so the garbage collector can skip them.
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

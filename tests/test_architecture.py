@@ -74,7 +74,7 @@ def test_contracts_allow_only_imports_that_exist():
 
 
 def test_modules_have_no_import_cycle():
-    """Imports inside functions and under TYPE_CHECKING count too."""
+    """Lazy imports count too."""
     graph = grimp.build_graph(*PACKAGES, exclude_type_checking_imports=False, cache_dir=None)
     imported = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     assert any(imported.values())

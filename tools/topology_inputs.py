@@ -38,10 +38,9 @@ when a component receives them, exactly as a stack file is.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Any, Literal
 
-if TYPE_CHECKING:
-    from pulumi import CustomResource, Input
+lazy from pulumi import CustomResource, Input
 '''
 
 

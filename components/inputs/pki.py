@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 from os.path import isdir
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pulumi
 
@@ -27,13 +27,11 @@ from talos_stacks.state import StateIndex
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
+lazy from talos_stacks.migration.running_cluster import RunningCluster, find_running_cluster
 
 from ..runtime.sdk import run_blocking
 from .plan import validation_error
 from .project_folder import project_folder
-
-if TYPE_CHECKING:
-    from talos_stacks.migration.running_cluster import RunningCluster
 
 PkiInput = str | Path | pulumi.Input[Mapping[str, pulumi.Input[str]]] | None
 """The path of a folder, or the PEM text of each file by its name there, such as ``etcd/ca.key``."""
@@ -155,8 +153,6 @@ async def check_endpoint(
 
 
 async def _find_cluster(topology: Topology, ca: KeyPair, within: float) -> RunningCluster | None:
-    from talos_stacks.migration.running_cluster import find_running_cluster  # not needed in most previews
-
     return await find_running_cluster(topology, ca, within=within)
 
 

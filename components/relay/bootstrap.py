@@ -25,6 +25,8 @@ from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
 from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotError, SnapshotStorage
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.snapshots.proof import finish_restore
+lazy from talos_stacks.lifecycle.snapshots.restore import bootstrap_from_snapshot
 
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder
@@ -82,8 +84,6 @@ class Recovery:
 
     async def start(self, node: Node, credentials: Credentials, wait_options: WaitOptions) -> None:
         """Restore the snapshot on the bootstrap node. Raises NotReady, TalosError or SnapshotError."""
-        from talos_stacks.lifecycle.snapshots.restore import bootstrap_from_snapshot  # not needed in a preview
-
         with self.storage.reading(self.source) as file:
             snapshot = SnapshotFile(file, self.identity)
             database = await asyncio.to_thread(snapshot.check)
@@ -104,8 +104,6 @@ class Recovery:
     async def _finish(
         self, node: Addressable, expected: range, credentials: Credentials, wait_options: WaitOptions
     ) -> None:
-        from talos_stacks.lifecycle.snapshots.proof import finish_restore  # not needed in a preview
-
         running = await finish_restore(node, expected, credentials, wait_options=wait_options)
         if not running.is_restored:
             command = f"talos-stacks etcd restore {shlex.quote(self.source)} --discard-current --from-other-cluster"

@@ -13,6 +13,8 @@ from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.health.unmet import Unknown
+lazy from talos_stacks.lifecycle.node.open_records import nodes_by_address
 
 _UNPARSABLE = "failed to parse config"
 """Before Talos 1.13, maintenance mode sends this rejection with the code UNKNOWN."""
@@ -65,9 +67,6 @@ class NodeTrust:
         return True
 
     async def _is_unregistered(self, node: Node, credentials: Credentials) -> bool | None:
-        from talos_stacks.lifecycle.health.unmet import Unknown
-        from talos_stacks.lifecycle.node.open_records import nodes_by_address  # not needed in a preview
-
         nodes = await nodes_by_address([NodeRef.of(peer) for peer in self._topology.controlplanes], credentials)
         if isinstance(nodes, Unknown):
             return None

@@ -12,6 +12,8 @@ from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.network_changes import can_break_connections
 from talos_stacks.machineconfig.value_changes import is_revert_requested
 from talos_stacks.topology import Node
+lazy from talos_stacks.lifecycle.node.config_change import ConfigChange, has_config
+lazy from talos_stacks.lifecycle.node.etcd_restart import guarding_etcd_restart
 
 from ..changes.config_impact import config_in
 from .context import warn_of_deviation
@@ -75,8 +77,6 @@ class ConfigHooks(NodeHooks):
         A Kubernetes upgrade has already set and verified its images. The node must run exactly the rest of the config,
         because reverting a manual edit could reboot it.
         """
-        from talos_stacks.lifecycle.node.config_change import has_config
-
         applied = self._state.nodes.get(node.name)
         if applied is None or applied.text == config or not applied.differs_by_images_only(config):
             return False
@@ -85,8 +85,6 @@ class ConfigHooks(NodeHooks):
 
     async def _prepare_apply(self, operation: NodeOperation) -> None:
         """Reboot into the config if needed, move the VIP away, guard a restart of etcd, and try a network change."""
-        from talos_stacks.lifecycle.node.etcd_restart import guarding_etcd_restart
-
         node = operation.node
         await self._reboot_if_needed(operation, has_cluster=True)
         if node.is_controlplane and not operation.is_joining and self._topology.rollout.apply_mode != "staged":
@@ -104,8 +102,6 @@ class ConfigHooks(NodeHooks):
         await self._gates.network.try_change(node, operation.config, has_cluster=False)
 
     async def _reboot_if_needed(self, operation: NodeOperation, *, has_cluster: bool) -> None:
-        from talos_stacks.lifecycle.node.config_change import ConfigChange
-
         node = operation.node
         mode = self._topology.rollout.apply_mode
         is_new = await self._probe.wait_for_response(node)
@@ -135,8 +131,6 @@ class ConfigHooks(NodeHooks):
 
     async def _hand_off_vip(self, node: Node, config: str) -> None:
         """Move the VIP to another control plane if this config can restart the API server, or cut etcd off."""
-        from talos_stacks.lifecycle.node.config_change import has_config
-
         applied = self._state.nodes.get(node.name)
         peers = [
             peer for peer in self._topology.controlplanes if peer.name != node.name and peer.name in self._state.nodes

@@ -42,6 +42,7 @@ from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machinery import ConfigError, Configuration, parse_configuration
 from talos_stacks.topology import Node
+lazy from talos_stacks.lifecycle.node.pod_network import PodNetworkWatch
 
 from .context import RolloutContext, RolloutPart
 
@@ -269,8 +270,6 @@ class NetworkGate(RolloutPart):
         self, node: Node, gate: Gate | None, changes: tuple[Change, ...]
     ) -> AsyncIterator[Gate | None]:
         """Add the pod network to the gate of a firewall change, until one node of this role has passed it."""
-        from talos_stacks.lifecycle.node.pod_network import PodNetworkWatch  # not needed in a preview
-
         is_checked = self._topology.rollout.workload_check.enabled and not is_skipped()
         is_needed = gate is not None and is_checked and any(map(is_firewall_change, changes))
         if is_needed and is_cni_change_waived(self._topology):

@@ -2,7 +2,6 @@
 
 from collections.abc import Container, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -23,16 +22,14 @@ from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.value_changes import edited_paths
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import Node
+lazy from talos_stacks.lifecycle.rollout.runner import NodeRunner
+lazy from talos_stacks.lifecycle.rollout.soak import Soak
 
 from .context import RolloutContext, RolloutPart
 from .early_config import FirewallAccess
 from .hardware_gate import HardwareGate
 from .migration_gates import MigrationGates
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.rollout.runner import NodeRunner
-
-    from .effect_gate import EffectGate, NetworkGate
+lazy from .effect_gate import EffectGate, NetworkGate
 
 
 async def check_image_drift(
@@ -103,8 +100,6 @@ class Gates(RolloutPart):
         self.survey = HealthSurvey(probe, present)
         soak = None
         if topology.soak_seconds and not pulumi.runtime.is_dry_run():
-            from talos_stacks.lifecycle.rollout.soak import Soak  # not needed in a preview
-
             soak = Soak.of(topology, self._control_planes, self._credentials, self._wait_options)
         self.scheduler = RolloutScheduler(topology, probe, self.survey, soak)
         self.hardware = HardwareGate(context)
@@ -113,20 +108,14 @@ class Gates(RolloutPart):
 
     @cached_property
     def effects(self) -> EffectGate:
-        from .effect_gate import EffectGate  # not needed in a preview
-
         return EffectGate(self._context)
 
     @cached_property
     def network(self) -> NetworkGate:
-        from .effect_gate import NetworkGate
-
         return NetworkGate(self._context, self.probe, self.effects)
 
     @cached_property
     def runner(self) -> NodeRunner:
-        from talos_stacks.lifecycle.rollout.runner import NodeRunner
-
         return NodeRunner(
             self._topology,
             self._control_planes,

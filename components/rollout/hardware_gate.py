@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Collection, Iterable
 from functools import partial
-from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -26,12 +25,10 @@ from talos_stacks.lifecycle.updates.pending import PendingChanges
 from talos_stacks.project.inventory import InventoryError
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.inspection.fit import Fit, changes_hardware_use, check_fit, seals_tpm_key
 
 from ..relay.trust import NodeTrust
 from .context import RolloutContext, RolloutPart
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.inspection.fit import Fit  # not needed in a preview
 
 _CONCURRENCY = 20
 _HOTPLUG_SECONDS = 15.0
@@ -116,8 +113,6 @@ class HardwareGate(RolloutPart):
 
     async def _check(self, node: Node, *, is_new: bool, wait: bool) -> str:
         """Return a node's errors with its hardware, or an empty string. Without ``wait``, skip a silent machine."""
-        from talos_stacks.lifecycle.inspection.fit import changes_hardware_use, seals_tpm_key
-
         config = await self._registry.config_of(node.name)
         if is_new and node.is_vm and not seals_tpm_key(self._topology, node, config):
             return ""
@@ -164,8 +159,6 @@ class HardwareGate(RolloutPart):
 
     async def _read(self, client_pool: ClientPool, node: Node, config: str, applied: str) -> Fit | Unmet | None:
         """Return None for a new node that is already configured, and for a running one that was reset."""
-        from talos_stacks.lifecycle.inspection.fit import check_fit
-
         is_in_maintenance = await in_maintenance(client_pool, node)
         if not is_in_maintenance and (unmet := await API_RESPONDS.unmet(client_pool, node)):
             return unmet

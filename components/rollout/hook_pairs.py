@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -20,9 +19,7 @@ from ..runtime.messages import log_info
 from .context import Planner, RolloutContext, RolloutPart, wait_for_steps
 from .gates import Gates
 from .time_limit import TimeLimit
-
-if TYPE_CHECKING:
-    from .shared_drain import SharedDrain
+lazy from .shared_drain import SharedDrain
 
 ResourcesOf = Callable[[str], Iterable[pulumi.Resource | None]]
 """Returns the resources that make one kind of change, for the node with this name."""
@@ -42,8 +39,6 @@ class HookPairs(RolloutPart):
 
     @cached_property
     def shared_drain(self) -> SharedDrain:
-        from .shared_drain import SharedDrain  # not needed in a preview
-
         return SharedDrain(self._context, self.planner, self.gates)
 
     def current(self, node: Node) -> NodeOperation:

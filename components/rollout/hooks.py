@@ -28,6 +28,9 @@ from talos_stacks.machineconfig.provenance.lookup import SourceLookup
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import KubeadmNode, Node, Topology
+lazy from talos_stacks.clients.kubernetes import KubernetesError
+lazy from talos_stacks.lifecycle.node.kubernetes_node import MachineNode
+lazy from talos_stacks.lifecycle.node.losses import describe_erased_disks
 
 from ..relay.trust import NodeTrust
 from ..runtime.messages import as_run_error
@@ -81,16 +84,12 @@ class WorkloadGate(RolloutPart):
                 await self._wait_for_workload(self._replaced[-1])
 
     async def _warn_about_erased_disks(self) -> None:
-        from talos_stacks.lifecycle.node.losses import describe_erased_disks
-
         replaced = [node.name for node in self._replaced]
         control_planes = [NodeRef.of(node) for node in self._control_planes]
         for message, hint in await describe_erased_disks(control_planes, await self._credentials(), replaced):
             pulumi.log.warn(f"{message}; {hint}")
 
     async def _wait_for_workload(self, node: Node) -> None:
-        from talos_stacks.lifecycle.node.kubernetes_node import MachineNode  # not needed in a preview
-
         task = NodeTask(**task_fields(self._topology, node, self._control_planes))
         async with self._wait_options.client_pool(await self._credentials()) as client_pool:
             await MachineNode(task, client_pool, self._wait_options).wait_for_workload()
@@ -318,8 +317,6 @@ class Rollout:
         will_retire = any(node.name in self._state.memberships for node in self._topology.retiring)
         if not self._topology.migration or will_retire:
             return
-        from talos_stacks.clients.kubernetes import KubernetesError  # not needed in a preview
-
         with as_run_error(NotReady, KubernetesError):
             await self._gates.migration.successors.wait_for_all()
 

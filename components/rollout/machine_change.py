@@ -3,7 +3,6 @@
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -17,14 +16,12 @@ from talos_stacks.lifecycle.rollout.plan import RolloutStep, StepKind
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.topology import Node
+lazy from talos_stacks.lifecycle.node.machine_change import VolumeGrowth, prepare_power_off
 
 from ..runtime.messages import as_run_error
 from .context import nodes_that_reboot_to_grow, wait_for_steps, warn_of_deviation
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
-
-if TYPE_CHECKING:  # not needed in a preview
-    from talos_stacks.lifecycle.node.machine_change import VolumeGrowth
 
 
 @dataclass(frozen=True)
@@ -186,8 +183,6 @@ class MachineHooks(NodeHooks):
             await self._pairs.finish_node(name)
 
     async def _growth(self, operation: NodeOperation) -> VolumeGrowth:
-        from talos_stacks.lifecycle.node.machine_change import VolumeGrowth
-
         task = self._outage(operation.node)
         if operation.prior.was_serving:  # The checks have passed before the drain, and need not pass without the node.
             task = replace(task, health_checks=task.health_checks.passed())
@@ -213,8 +208,6 @@ class MachineHooks(NodeHooks):
 
     async def _prepare_power_off(self, args: pulumi.ResourceHookArgs, operation: NodeOperation) -> None:
         """Drain the node and shut it down, as far as the update needs and the provider allows."""
-        from talos_stacks.lifecycle.node.machine_change import prepare_power_off  # not needed in a preview
-
         node = operation.node
         if self._power.check_update:  # again, because the node may have waited long for its slot
             await self._power.check_update(args)

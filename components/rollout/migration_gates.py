@@ -2,7 +2,6 @@
 
 import asyncio
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.pool import has_talos
@@ -16,12 +15,11 @@ from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.health.vip import find_vip_holder
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.topology import KubeadmNode, Node
+lazy from talos_stacks.lifecycle.kubeadm_removal.successors import wait_until_interoperable
 
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
-
-if TYPE_CHECKING:
-    from .migration_checks import SuccessorGate  # not needed in a preview
+lazy from .migration_checks import SuccessorGate, reject_reverted_nodes, repeat_preflight, require_preflight
 
 _RELEASE_HINT = (
     "run `sudo systemctl stop keepalived` on that node, or move kube-vip's manifest out of /etc/kubernetes/manifests;"
@@ -45,8 +43,6 @@ class MigrationGates(RolloutPart):
 
     @cached_property
     def successors(self) -> SuccessorGate:
-        from .migration_checks import SuccessorGate
-
         assert self._topology.migration  # noqa: S101 - callers check that
         return SuccessorGate(self._context, self._topology.migration)
 
@@ -110,8 +106,6 @@ class MigrationGates(RolloutPart):
 
         One with a new address is instead compared with the node it replaces, right before that node is removed.
         """
-        # not needed in a preview
-        from talos_stacks.lifecycle.kubeadm_removal.successors import wait_until_interoperable
 
         async def find_reference() -> NodeRef | Unmet:
             views = await etcd.views(client_pool, self._control_planes)
@@ -126,14 +120,10 @@ class MigrationGates(RolloutPart):
 
     async def _prepare_step(self, node: Node, old: KubeadmNode) -> None:
         """Save the old Node's labels, and repeat the preflight checks whose results can have changed since."""
-        from .migration_checks import repeat_preflight  # not needed in a preview
-
         if await self.successors.save_labels(node, old):  # Without its Node, the machine has nothing left to lose.
             await repeat_preflight(self._context, old, self.successors.api_servers(node))
 
     async def _check_no_node_reverted(self) -> None:
-        from .migration_checks import reject_reverted_nodes  # not needed in a preview
-
         if self._removed:
             await reject_reverted_nodes(self._removed, self._control_planes, await self._credentials())
 
@@ -142,8 +132,6 @@ class MigrationGates(RolloutPart):
 
         Raises ``pulumi.RunError`` with all preflight findings, NotReady, KubernetesError and SnapshotError.
         """
-        from .migration_checks import require_preflight  # not needed in a preview
-
         await self.check_no_node_reverted()
         kubeadm_first = [NodeRef.of(node) for node in sorted(self._control_planes, key=has_talos)]
         credentials = await self._credentials()

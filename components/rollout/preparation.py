@@ -22,11 +22,15 @@ from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.network_changes import network_changes
 from talos_stacks.machinery.releases.versions import Contract, image_version
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.node.drain_preflight import require_drainable
+lazy from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
+lazy from talos_stacks.lifecycle.talos_upgrade.rollback import roll_back
 
 from ..runtime.messages import as_run_error
 from .context import RolloutContext, RolloutPart
 from .hook_pairs import HookPairs
 from .upgrade_preflight import UpgradePreflight
+lazy from .located_nodes import remove_dead_member
 
 
 class UpgradeRepair(RolloutPart):
@@ -49,8 +53,6 @@ class UpgradeRepair(RolloutPart):
         await all_of(map(self._probe.wait_until_healthy, failed))
 
     async def _roll_back(self, operation: NodeOperation) -> None:
-        from talos_stacks.lifecycle.talos_upgrade.rollback import roll_back  # not needed in a preview
-
         node = operation.node
         if await self._probe.is_ready(node) and not await self._probe.find_unhealthy([node]):
             return  # It has recovered since the plan, so it is upgraded like any other node, behind the gates.
@@ -196,8 +198,6 @@ class Preparation(RolloutPart):
 
     async def remove_leftover_cordons(self, *, is_early: bool = False) -> None:
         """Uncordon the nodes that an earlier run left drained. Call this early, and once every node has finished."""
-        from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
-
         async with self._uncordoning:
             if is_early and not await self.interrupted():  # which also remembers who goes first
                 return
@@ -210,8 +210,6 @@ class Preparation(RolloutPart):
             )
 
     async def remove_dead_nodes(self) -> None:
-        from .located_nodes import remove_dead_member  # not needed in a preview
-
         async def remove(node: Node) -> None:
             if await remove_dead_member(self._whole, node, await self._credentials()):
                 self.retiring = [other for other in self.retiring if other != node]
@@ -220,8 +218,6 @@ class Preparation(RolloutPart):
 
     async def _check_drains(self) -> None:
         """A partial update does not tell which nodes it selects, and a migration must not stop before a successor."""
-        from talos_stacks.lifecycle.node.drain_preflight import require_drainable  # not needed in a preview
-
         if not self._state.is_bootstrapped or self._topology.migration or is_partial_update(pulumi.get_stack()):
             return
         plan = await self._pairs.planner.plan()

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 import pulumi
 
@@ -17,14 +16,16 @@ from talos_stacks.platforms.bare_metal.servers import describe_boot
 from talos_stacks.topology import Node
 from talos_stacks.topology.platforms import platform_secrets
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
+lazy from talos_stacks.lifecycle.servers import (
+    ServerControl,  # needs sushy, and no preview contacts a BMC
+    boot_together,
+    run_all,
+)
 
 from ..relay.trust import NodeTrust
 from ..runtime.messages import as_run_error
 from .context import RolloutContext, RolloutPart
 from .gates import Gates
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.servers import ServerControl  # needs sushy, and no preview contacts a BMC
 
 
 class ServerGate(RolloutPart):
@@ -67,8 +68,6 @@ class ServerGate(RolloutPart):
             return resources
 
         async def resolve() -> Sequence[pulumi.Input[pulumi.Resource]]:
-            from talos_stacks.lifecycle.servers import run_all
-
             _, errors = await run_all([*map(self._eject, self._nodes), *map(self._power_off, self._retired())])
             for error in errors:
                 pulumi.log.warn(error)
@@ -101,8 +100,6 @@ class ServerGate(RolloutPart):
             await (await self._control(node)).prepare_installation(check_hardware)
 
     async def _boot(self, nodes: Sequence[Node]) -> str:
-        from talos_stacks.lifecycle.servers import boot_together, run_all
-
         credentials = await self._credentials()
         allowed = await asyncio.gather(*(self._trust.allows_unverified(node, credentials) for node in nodes))
         servers = {await self._control(node): bool(ok) for node, ok in zip(nodes, allowed, strict=True)}
@@ -132,8 +129,6 @@ class ServerGate(RolloutPart):
         return [node for node in left if (bmc := bmc_of(node)) and bmc.powers_off and bmc.url not in in_use]
 
     async def _control(self, node: Node) -> ServerControl:
-        from talos_stacks.lifecycle.servers import ServerControl
-
         secrets = {it: await self._config.require_secret(it).future() or "" for it in platform_secrets(self._topology)}
         credentials = await self._credentials()
         return ServerControl(self._topology, node, secrets, credentials, self._wait_options, deployed=self._state.nodes)

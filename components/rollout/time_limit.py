@@ -16,6 +16,7 @@ from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.order import Deadline, RolloutOrder, TimeLimitReached
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.topology import Node
+lazy from talos_stacks.lifecycle.locks import request_pause
 
 from ..nodes.base import ReplacementRejected
 from ..runtime.sdk import at_end_of_run
@@ -157,8 +158,6 @@ class TimeLimit(RolloutPart):
             at_end_of_run(self._end_pause)
 
     async def _pause_kubernetes_when_due(self) -> None:
-        from talos_stacks.lifecycle.locks import request_pause  # not needed in a preview
-
         while not self._is_due:  # The deadline is on the wall clock, which has no timer.
             await asyncio.sleep(_POLL_SECONDS)
         with request_pause(await self._credentials()):

@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
@@ -19,12 +18,10 @@ from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records
 
 from .context import RolloutContext, RolloutPart
 from .etcd_backup import back_up_etcd
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.node.open_records import OpenRecords
 
 
 class InstallerPullError(Exception):
@@ -96,14 +93,10 @@ class UpgradePreflight(RolloutPart):
         return await self.interrupted()
 
     async def interrupted(self) -> list[str]:
-        from talos_stacks.lifecycle.node.open_records import Work  # not needed in a preview
-
         return sorted((await self._records()).names_with(Work.UPGRADE, Work.DRAIN))
 
     async def _read_records(self) -> OpenRecords:
         """Without an answer, nodes only lose their head start, and the end of the update looks again."""
-        from talos_stacks.lifecycle.node.open_records import OpenRecords, read_open_records
-
         nodes = (*self._topology.nodes, *self._topology.retiring)
         records = await read_open_records(nodes, self._topology.controlplanes, await self._credentials())
         return OpenRecords.of((), ()) if isinstance(records, Unknown) else records

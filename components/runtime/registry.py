@@ -4,22 +4,20 @@ import inspect
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakKeyDictionary
 
 import pulumi
 from pulumi.runtime import settings
 
 from talos_stacks.topology.unknown_values import UnknownValues
+lazy from talos_stacks.lifecycle.snapshots.settings import OwnKeys
+lazy from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
+lazy from talos_stacks.topology.stackfile.layers import ValueOrigins
 
 from .held_registration import HeldRegistration
 from .instructions import Instructions
 from .sdk import wait_for_hooks, when_program_returns
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.snapshots.settings import OwnKeys
-    from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
-    from talos_stacks.topology.stackfile.layers import ValueOrigins
 
 MANUAL = "docs/how-to/own-machines.md"
 Handler = Callable[[Any], Awaitable[object] | None]

@@ -22,6 +22,8 @@ from talos_stacks.state.proxmox import HostOutage
 from talos_stacks.state.update_records import WRITTEN_BY, stored_releases
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
+lazy from talos_stacks.engine.credential_access import find_access_problem
+lazy from talos_stacks.engine.saved_plans import require_unused
 
 from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
@@ -33,8 +35,6 @@ _INIT_ERROR = "#initerror"
 def reject_used_plan(state: StateIndex) -> None:
     """Raise ``pulumi.RunError`` if the cluster has had an update since the plan of this update was saved."""
     if file := _plan_file():
-        from talos_stacks.engine.saved_plans import require_unused  # slow to import
-
         with as_run_error(PulumiError):
             require_unused(state, file)
 
@@ -186,8 +186,6 @@ async def check_new_credential(
         return False
     if topology and PlatformApi.of_topology(topology) != PlatformApi.of_topology(with_deployed_api(topology, state)):
         return True  # The credential is not meant for the server in the state.
-    from talos_stacks.engine.credential_access import find_access_problem  # slow to import
-
     problem = await find_access_problem(StateIndex.of_deployment(with_inputs({"resources": resources}, logins)))
     if problem and problem.is_denied:
         raise pulumi.RunError(f"nothing was changed, because the config's {problem.message}; {REPLACE_HINT} ({MANUAL})")

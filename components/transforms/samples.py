@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import pulumi
 from pulumi.resource import DependencyProviderResource, DependencyResource
@@ -12,11 +12,9 @@ from talos_stacks.core import tokens
 from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.topology import Topology
 from talos_stacks.topology.platforms import PLATFORMS
+lazy from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 
 from ..nodes.guards import with_sources
-
-if TYPE_CHECKING:
-    from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 
 _GATED = ("depends_on", "hooks")
 _MACHINE = (*_GATED, "delete_before_replace", "ignore_changes", "replacement_trigger")

@@ -6,6 +6,12 @@ import pulumi
 from pulumi.runtime import settings
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
+lazy from talos_stacks.core.errors import PulumiError
+lazy from talos_stacks.engine.engine import Engine
+lazy from talos_stacks.engine.ports.port_forwards import gateway_type
+lazy from talos_stacks.engine.ports.port_keeper import PortKeeper
+lazy from talos_stacks.platforms.gateway import PortForwardError
+
 from ..inputs.plan import RenderedStack, missing_secrets, validation_error
 from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
@@ -19,12 +25,6 @@ async def open_gateway_ports(plan: RenderedStack) -> None:
         return
     if not plan.topology.platform.gateway_addresses:
         return
-    from talos_stacks.core.errors import PulumiError
-    from talos_stacks.engine.engine import Engine  # these are slow to import
-    from talos_stacks.engine.ports.port_forwards import gateway_type
-    from talos_stacks.engine.ports.port_keeper import PortKeeper
-    from talos_stacks.platforms.gateway import PortForwardError
-
     gateway = gateway_type(plan.topology)
     if gateway is None:
         return

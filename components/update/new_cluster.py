@@ -19,6 +19,7 @@ from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.migration.validation import find_conflicts
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
+lazy from talos_stacks.migration.running_cluster import find_running_cluster
 
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder
@@ -112,8 +113,6 @@ async def _has_configured_machine(topology: Topology) -> bool:
 
 
 async def _lists_only_other_nodes(topology: Topology, ca: KeyPair, within: float) -> bool:
-    from talos_stacks.migration.running_cluster import find_running_cluster  # not needed in most previews
-
     cluster = await find_running_cluster(topology, ca, within=within) if ca.key else None
     if cluster is None or cluster.problem:
         return False

@@ -37,6 +37,13 @@ from talos_stacks.state.kept_settings import with_kept_behavior
 from talos_stacks.state.machine_secrets import DeployedSecrets
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.clients.kubernetes import KubernetesError
+lazy from talos_stacks.clients.kubernetes.pods import host_path_users
+lazy from talos_stacks.lifecycle.inspection.disks import is_harmless
+lazy from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+lazy from talos_stacks.lifecycle.snapshots.total_loss import find_total_loss
+lazy from talos_stacks.lifecycle.updates.catch_up import find_drift
+lazy from talos_stacks.lifecycle.updates.drift import found_work
 
 from ..changes.change import Observations, StackChange
 from ..changes.network import check_subnets
@@ -46,6 +53,7 @@ from ..changes.talos_version import depends_on_pods, nodes_with_new_behavior
 from ..inputs.plan import RenderedStack
 from ..inputs.project_folder import project_folder
 from ..runtime.registry import current_program
+lazy from .migration_repairs import find_repairs
 
 _CONCURRENCY = 50
 _RULES_FOR_KUBEADM_SETTINGS = (
@@ -67,8 +75,6 @@ async def require_etcd_data(state: DeployedState, topology: Topology) -> None:
         return
     if any(command.operation in ("destroy", "refresh") for command in invocations(pulumi.get_stack())):
         return  # These run the program with --run-program.
-    from talos_stacks.lifecycle.snapshots.total_loss import find_total_loss  # not needed in a preview
-
     if loss := await find_total_loss(state, topology, admin_candidates(state)[0]):
         raise pulumi.RunError(f"nothing was changed: {loss.describe(topology, project_folder())}")
 
@@ -82,8 +88,6 @@ async def with_drift(
     """
     if not (state.kubeconfig and is_part_of_update()):
         return state
-    from talos_stacks.lifecycle.updates.catch_up import find_drift  # these are slow to import
-    from talos_stacks.lifecycle.updates.drift import found_work
 
     def config_of(node: Node) -> str:
         final = plan.final_config(node)
@@ -199,8 +203,6 @@ async def observe(change: StackChange, plan: RenderedStack, state: StateIndex) -
     )
     change = replace(change, observed=observed)
     if change.topology.migration and any(any(rule(change)) for rule in _RULES_FOR_KUBEADM_SETTINGS):
-        from .migration_repairs import find_repairs  # slow to import
-
         repairs = await find_repairs(change, DeployedSecrets.of(state).credentials)
         change = replace(change, observed=replace(observed, repairs=repairs))
     return change, plan
@@ -246,8 +248,6 @@ async def _read_volumes(change: StackChange) -> tuple[set[tuple[str, str]], set[
             changed.setdefault(item.final.node.name, {})[item.user_volume] = item.final
 
     async def read(client: Client, node: str) -> list[str]:
-        from talos_stacks.lifecycle.inspection.disks import is_harmless  # not needed in most previews
-
         statuses, machine = await hardware.read_volumes(client), await hardware.read_hardware(client)
         volumes = changed[node].items()
         return [name for name, final in volumes if is_harmless(final.configuration, name, statuses, machine)]
@@ -257,10 +257,6 @@ async def _read_volumes(change: StackChange) -> tuple[set[tuple[str, str]], set[
 
 
 async def _read_host_paths(change: StackChange) -> Mapping[str, Sequence[str]] | None:
-    from talos_stacks.clients.kubernetes import KubernetesError  # slow to import
-    from talos_stacks.clients.kubernetes.pods import host_path_users
-    from talos_stacks.lifecycle.node.kubernetes_node import poll_api
-
     state = change.state
     servers = [NodeRef(name, state.addresses[name]) for name, node in state.nodes.items() if node.is_controlplane]
     try:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from urllib.parse import urlsplit
 
 import pulumi
@@ -34,6 +34,7 @@ from talos_stacks.state.own_program import machine_owners
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.state.resource import MACHINE
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.node_removal.order import machine_turn
 
 from ..images import BootImages
 from ..inputs.plan import RenderedStack, validation_error
@@ -44,9 +45,7 @@ from ..nodes.hooks import Rejections
 from ..runtime.held_registration import Request
 from ..runtime.messages import ERASURE_MANUAL, as_run_error, log_note, name_list, replacement_hint
 from ..runtime.registry import MANUAL, HeldMachine, HeldMachines, current_program
-
-if TYPE_CHECKING:
-    from ..rollout.located_nodes import MachineUpdates
+lazy from ..rollout.located_nodes import MachineUpdates
 
 _REMOVAL_MANUAL = "docs/how-to/own-machines.md#remove-a-node"
 _KEEP_MANUAL = "docs/how-to/own-machines.md#keep-a-machine"
@@ -182,8 +181,6 @@ class MachineSteps:
 
     @cached_property
     def _updates(self) -> MachineUpdates:
-        from ..rollout.located_nodes import MachineUpdates  # not needed in a preview
-
         return MachineUpdates(self._topology, self._deployed, admin_candidates(self._deployed)[0], self._gone)
 
     def _machine(self, node: Node) -> HeldMachine:
@@ -361,6 +358,4 @@ def _frozen_by(node: Node) -> str:
 
 
 def _machine_turn(membership: Mapping[str, Any]) -> AbstractContextManager[None]:
-    from talos_stacks.lifecycle.node_removal.order import machine_turn  # slow to import
-
     return machine_turn(membership)

@@ -22,6 +22,7 @@ from talos_stacks.state.proxmox import HostOutage, recorded_uuid
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.state.update_records import FINISHED
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
+lazy from talos_stacks.lifecycle.updates.settled import is_settled
 
 from ..inputs.topology import topology_output
 from ..runtime.registry import current_program
@@ -94,8 +95,6 @@ async def _digest(bundle: pulumi.Output[Bundle]) -> str:
 
 
 async def _is_settled(change: CheckedChange) -> bool:
-    from talos_stacks.lifecycle.updates.settled import is_settled  # slow to import
-
     topology, deployed = change.plan.topology, change.deployed
     state = deployed.resources
     # An update asks the platform for the identities that the state lacks, and powers off retired servers again.

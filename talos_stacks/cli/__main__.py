@@ -3,6 +3,7 @@
 import sys
 
 from talos_stacks.core.console import entrypoint
+lazy from talos_stacks.cli import main as top_level
 
 
 def main() -> int:
@@ -11,11 +12,9 @@ def main() -> int:
 
 
 def _load() -> entrypoint.Command:
-    from talos_stacks.cli import main
-
     if sys.argv[1:]:
-        main.import_command(sys.argv[1])
-    return main.main
+        top_level.import_command(sys.argv[1])
+    return top_level.main
 
 
 if __name__ == "__main__":

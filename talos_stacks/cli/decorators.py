@@ -1,28 +1,29 @@
 """Define a command and the options that commands share, and run it with its project and stack selected."""
 
 import re
-import shlex
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
-from dataclasses import fields
 from functools import reduce
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
+lazy import shlex
+lazy from dataclasses import fields
 
 import click
 from click import ParameterSource
 
 from talos_stacks.cli.options import Options, prepare_project, project_folder, selected_organization, stack_for_hints
 from talos_stacks.cli.usage import Documented
-from talos_stacks.core.console.hints import address_command, hints_for
-from talos_stacks.core.console.terminal import colorize, print_progress
-from talos_stacks.core.environment import StackName, use_organization
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.errors import describe_error
-from talos_stacks.engine.tools.sources import use_project
-from talos_stacks.project import stack_names
+lazy from talos_stacks.core.console.hints import address_command, hints_for
+lazy from talos_stacks.core.console.terminal import colorize, print_progress
+lazy from talos_stacks.core.environment import StackName, use_organization
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.errors import describe_error
+lazy from talos_stacks.engine.tools.sources import use_project
+lazy from talos_stacks.project import stack_names
+lazy from talos_stacks.topology.types import LABEL
 
 type Run = Callable[..., int]
 """A command's function. It gets its ``Options``, and by name each argument that is no field of them."""
@@ -201,8 +202,6 @@ yes_option = click.option("--yes", is_flag=True, help="skip the confirmation pro
 
 
 def _parse_stack_name(text: str) -> str:
-    from talos_stacks.topology.types import LABEL  # slow to import
-
     if not re.fullmatch(LABEL, StackName.parse(text).stack):
         raise ValueError(f"{text!r} is not a valid name; use lowercase letters, digits and hyphens")
     return text

@@ -5,15 +5,13 @@ import os
 import sys
 from collections.abc import Sequence
 from keyword import iskeyword
-from typing import TYPE_CHECKING
 
 import click
+lazy from click.shell_completion import CompletionItem, shell_complete
 
 from talos_stacks.cli.usage import COMMAND_GROUPS, SUMMARIES, Documented, Group
-from talos_stacks.core.secrets.masking import masked_streams
-
-if TYPE_CHECKING:
-    from click.shell_completion import CompletionItem
+lazy from talos_stacks.core.secrets.masking import masked_streams
+lazy from talos_stacks.project.release import installed_release
 
 COMPLETION_VARIABLE = "_TALOS_STACKS_COMPLETE"
 """Set by the script of `talos-stacks completion`, to ask for the completions of a command line."""
@@ -57,8 +55,6 @@ class _Root(Group):
         return import_command(cmd_name)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        from click.shell_completion import CompletionItem
-
         commands = [CompletionItem(name, help=text) for name, text in SUMMARIES.items() if name.startswith(incomplete)]
         return [*commands, *click.Command.shell_complete(self, ctx, incomplete)]
 
@@ -101,8 +97,6 @@ def _print_all_commands(ctx: click.Context, _: click.Parameter, is_given: bool) 
 def _print_version(ctx: click.Context, _: click.Parameter, is_given: bool) -> None:
     if not is_given or ctx.resilient_parsing:
         return
-    from talos_stacks.project.release import installed_release  # slow to import
-
     click.echo(f"talos-stacks {installed_release()}")
     ctx.exit()
 
@@ -127,8 +121,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     reserved for findings.
     """
     if instruction := os.environ.get(COMPLETION_VARIABLE):
-        from click.shell_completion import shell_complete
-
         return shell_complete(root, {}, "talos-stacks", COMPLETION_VARIABLE, instruction)
     words = list(sys.argv[1:] if arguments is None else arguments)
     if not words or words[0] == "help":

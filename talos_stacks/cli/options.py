@@ -4,13 +4,18 @@ import os
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.environment import StackName
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.stack import project_name
-from talos_stacks.project import (
+lazy from talos_stacks.core.console.terminal import warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.backend import decrypted_resources_if_available
+lazy from talos_stacks.engine.cluster.context import ClusterContext, open_context
+lazy from talos_stacks.engine.stack import project_name
+lazy from talos_stacks.engine.stack_file import StackFile, read
+lazy from talos_stacks.engine.stack_state import with_program_topology
+lazy from talos_stacks.engine.workspace import projectfile
+lazy from talos_stacks.lifecycle.updates.differences import Requirements
+lazy from talos_stacks.project import (
     StackRef,
     default_stack,
     find_project,
@@ -20,14 +25,9 @@ from talos_stacks.project import (
     no_stack_file_message,
     stack_names,
 )
-from talos_stacks.project.environment import restore_environment
-from talos_stacks.project.ignored_files import restore_ignored_files
-from talos_stacks.project.release import describe_newer_project
-
-if TYPE_CHECKING:  # the YAML modules are imported late, so that `status` can start Pulumi first
-    from talos_stacks.engine.cluster.context import ClusterContext
-    from talos_stacks.engine.stack_file import StackFile
-    from talos_stacks.lifecycle.updates.differences import Requirements
+lazy from talos_stacks.project.environment import restore_environment
+lazy from talos_stacks.project.ignored_files import restore_ignored_files
+lazy from talos_stacks.project.release import describe_newer_project
 
 _ALLOWED_IN_NEWER_PROJECT = frozenset(
     {
@@ -85,8 +85,6 @@ def resolve_project(options: Options) -> Path:
 
     Raises CliError if that is not a project, or if its Pulumi.yaml is invalid.
     """
-    from talos_stacks.engine.workspace import projectfile
-
     folder = project_folder(options)
     projectfile.check(folder)
     return folder.resolve()
@@ -111,8 +109,6 @@ def _nearest_project() -> Path:
 
 def selected_stacks(options: Options, *, clusters: bool = True) -> tuple[StackFile, ...]:
     """Read the stack that --stack names, or else all stacks. With ``clusters``, "all" skips those without a cluster."""
-    from talos_stacks.engine.stack_file import read
-
     folder = resolve_project(options)
     files = (read(name, folder) for name in selected_stack_names(options))
     return tuple(file for file in files if options.stack or file.has_cluster or not clusters)
@@ -184,8 +180,6 @@ def selected_stack_ref(options: Options, *, unasked: str = "") -> StackRef:
 
 def selected_stack(options: Options) -> StackFile:
     """Read the stack that --stack or PULUMI_STACK names, or else the default one."""
-    from talos_stacks.engine.stack_file import read
-
     name, folder = selected_stack_ref(options).name, resolve_project(options)
     restore_environment(folder)
     return read(name, folder)
@@ -193,9 +187,6 @@ def selected_stack(options: Options) -> StackFile:
 
 def deployed_stack(options: Options) -> StackFile:
     """Return the selected stack with its program's topology. With --talosconfig, the state may be unreadable."""
-    from talos_stacks.engine.backend import decrypted_resources_if_available
-    from talos_stacks.engine.stack_state import with_program_topology
-
     stack = selected_stack(options)
     if options.talosconfig:
         return with_program_topology(stack, decrypted_resources_if_available)
@@ -204,7 +195,4 @@ def deployed_stack(options: Options) -> StackFile:
 
 def load_context(options: Options, requirements: Requirements | None = None) -> ClusterContext:
     """Return the selected cluster, whose gateway ports stay open until the command ends. Raises CliError."""
-    from talos_stacks.engine.cluster.context import open_context
-    from talos_stacks.lifecycle.updates.differences import Requirements
-
     return open_context(deployed_stack(options), requirements or Requirements(), options.cleanup, options.talosconfig)

@@ -3,11 +3,11 @@
 `--help` and a mistyped command need only this module, so it imports no command.
 """
 
-import shlex
-import textwrap
 from collections.abc import Mapping
 from itertools import takewhile
 from typing import Any
+lazy import shlex
+lazy import textwrap
 
 import click
 

@@ -11,6 +11,7 @@ from types import TracebackType
 from typing import Any, ClassVar, Self
 
 import httpx
+lazy import truststore
 
 from talos_stacks.clients.proxy_rules import proxy_for
 from talos_stacks.clients.rejected_logins import find_rejection, record_rejection
@@ -51,8 +52,6 @@ def _system_context(_: ssl.DefaultVerifyPaths) -> ssl.SSLContext:
     truststore asks the keychain of macOS. On Linux it would only read OpenSSL's files again for each connection.
     """
     if sys.platform == "darwin":
-        import truststore  # slow to import on macOS
-
         context: ssl.SSLContext = truststore.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.set_default_verify_paths()
     else:
@@ -61,17 +60,15 @@ def _system_context(_: ssl.DefaultVerifyPaths) -> ssl.SSLContext:
     return context
 
 
-class _Router[Transport: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)]:
+class _Router[T: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)]:
     """Chooses the proxy for each request, because a redirect or a service catalog can lead to another host."""
 
-    def __init__[T: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)](
-        self, kind: type[T], verify: ssl.SSLContext | bool
-    ) -> None:
+    def __init__(self, kind: type[T], verify: ssl.SSLContext | bool) -> None:
         self._kind: type[T] = kind
         self._verify = verify
         self._transports: dict[str | None, T] = {}
 
-    def _select[T: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)](self, url: httpx.URL) -> T:
+    def _select(self, url: httpx.URL) -> T:
         proxy = proxy_for(str(url))
         if proxy not in self._transports:
             try:

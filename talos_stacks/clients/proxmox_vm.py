@@ -5,10 +5,9 @@ import base64
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from talos_stacks.clients.proxmox import Client  # slow to import, and a preview only parses stored values
+lazy from talos_stacks.clients.proxmox import Client
 
 _INTERFACE = re.compile(r"(ide|sata|scsi|virtio)\d+")
 _UNUSED = re.compile(r"unused\d+")

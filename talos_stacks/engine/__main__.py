@@ -3,11 +3,10 @@
 import sys
 
 from talos_stacks.core.console import entrypoint
+lazy from talos_stacks.engine.command import main
 
 
 def _load() -> entrypoint.Command:
-    from talos_stacks.engine.command import main
-
     return lambda: main(sys.argv[1:])
 
 

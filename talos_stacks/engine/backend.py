@@ -36,6 +36,7 @@ from talos_stacks.engine.tools.sources import requires_pinned_pulumi
 from talos_stacks.project import PROJECT, StackRef
 from talos_stacks.project.secret_files import SecretFileError, read_secret_file
 from talos_stacks.state import Resource
+lazy from talos_stacks.engine.lock_holders import current_holders
 
 # The patterns match text that the Pulumi CLI prints, because it has no error codes for these cases.
 NOT_LOGGED_IN = re.compile("(?<!using access token from )PULUMI_ACCESS_TOKEN|not logged in|must be logged in", re.I)
@@ -252,8 +253,6 @@ def pulumi_stack(stack: StackRef) -> PulumiStack:
 
 def is_updating(stack: StackRef) -> bool:
     """Return whether a process that may still run holds the stack's lock. False if only Pulumi can read the lock."""
-    from talos_stacks.engine.lock_holders import current_holders  # slow to import, and rarely needed
-
     holders = current_holders(PulumiStack(pulumi_executable(), stack.name, stack.folder))
     return any(holder.is_alive() is not False for holder in holders)
 

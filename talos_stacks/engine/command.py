@@ -31,6 +31,9 @@ from talos_stacks.engine.passphrase import ask_for_passphrase, reject_new_empty_
 from talos_stacks.engine.stack import PulumiStack, prepare_launch, project_folder
 from talos_stacks.engine.tools import PULUMI, ToolError, ensure_tool
 from talos_stacks.engine.tools.sources import use_project
+lazy from talos_stacks.engine.credentials import find_outdated, store_credentials
+lazy from talos_stacks.engine.ports import port_access
+lazy from talos_stacks.engine.saved_plans import require_fresh
 
 NODE_COMMANDS = ("up", "update", "destroy", "refresh")
 """Pulumi commands that contact the nodes, and so need a gateway's ports to be open."""
@@ -83,16 +86,12 @@ def _run_checked(executable: Path, arguments: Sequence[str]) -> int:
         write_message(elsewhere or reason, sys.stderr)
         return 1
     if arguments and _needs_open_ports(arguments):
-        from talos_stacks.engine.ports import port_access  # imports the topology models, too slow for a preview
-
         return port_access.run_with_open_ports(launch)
     return launch.run()
 
 
 def _with_current_credentials(stack: PulumiStack, arguments: Sequence[str]) -> Sequence[str]:
     """Make a command that takes its providers from the state use the config's credentials. No preview writes."""
-    from talos_stacks.engine.credentials import find_outdated, store_credentials
-
     flags = flag_names(arguments)
     if is_preview(arguments):
         return [*arguments, RUN_PROGRAM] if RUN_PROGRAM not in flags and find_outdated(stack) else arguments
@@ -126,7 +125,5 @@ def _prepare_change(stack: PulumiStack, arguments: Sequence[str]) -> None:
     plans = [*values_in_variables(["--plan"], os.environ), *flag_values(arguments, "--plan")]
     # `talos-stacks up` sets the variable. It has checked the plan, and may have repaired the state since then.
     if plans and arguments[0] in ("up", "update") and CONFIRMED_ERASURES not in os.environ:
-        from talos_stacks.engine.saved_plans import require_fresh  # slow to import
-
         folder = working_folder(arguments)
         require_fresh(replace(stack, folder=project_folder(folder)), folder / plans[-1])

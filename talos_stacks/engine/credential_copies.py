@@ -17,6 +17,7 @@ from talos_stacks.machinery.importing import is_issued_by
 from talos_stacks.machinery.secrets import KeyPair, from_properties
 from talos_stacks.state import Resource, StateIndex, StateResource, reveal
 from talos_stacks.state.resource import conceal
+lazy from talos_stacks.platforms.clients import deployed_openstack_login
 
 Inputs = Mapping[str, str | None]
 """New inputs of a provider. None removes one."""
@@ -75,8 +76,6 @@ def _current_login(package: str, stored: Mapping[str, Any], credentials: StackCr
 
 def _migration_login(cloud: Mapping[str, Any], identity: Mapping[str, str], secret: str) -> Inputs:
     """Return the settings with which the lifecycle provider stops the servers of a kubeadm cluster."""
-    from talos_stacks.platforms.clients import deployed_openstack_login  # most previews do not need httpx
-
     login = deployed_openstack_login({**identity, "authUrl": cloud["auth_url"]}, secret)
     return {"cloud": json.dumps({**cloud, "auth": login.auth})} if login else {}
 

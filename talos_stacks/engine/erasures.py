@@ -17,6 +17,7 @@ from talos_stacks.state.erasures import (
 from talos_stacks.state.machine_changes import describe_deleted_disks
 from talos_stacks.state.own_program import machine_owners
 from talos_stacks.state.report import ProgramReport
+lazy from talos_stacks.state.deployed import DeployedState
 
 _DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement", "read-replacement"})
 """The last three can be the last step of a replacement, such as with ``--show-replacement-steps``."""
@@ -82,8 +83,6 @@ def _reset_machines(steps: Sequence[PreviewStep], state: StateIndex, given_up: M
     is_first_update = not state.cluster.only(tokens.KUBECONFIG)
     unclaimed: frozenset[str] = frozenset()
     if is_first_update and memberships:
-        from talos_stacks.state.deployed import DeployedState  # slow to import
-
         unclaimed = DeployedState.of(state).unclaimed
     for step in memberships:
         address = step.old.get("address")

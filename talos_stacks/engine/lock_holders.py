@@ -14,6 +14,7 @@ from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.processes import ProcessStart, command_line, current_user, owner_and_start_time, process_start
 from talos_stacks.engine.stack import PulumiStack, project_name
 from talos_stacks.engine.statefiles import SCHEME, StateFiles, can_read_locks
+lazy from talos_stacks.engine import state_store
 
 LOCK_ENTRY = re.compile(r"created by (?P<user>.+)@(?P<host>[^@]+) \(pid (?P<pid>\d+)\) at (?P<since>\S+)")
 """One lock in Pulumi's error for a file or bucket backend."""
@@ -171,8 +172,6 @@ def _read_locks(stack: PulumiStack, *, must_read: bool) -> list[bytes]:
     if url.startswith(SCHEME):
         return list(StateFiles(url, stack.short_name, project).locks())
     if can_read_locks(url):
-        from talos_stacks.engine import state_store  # takes 0.1 s to import
-
         try:
             return state_store.read_locks(url, project, stack.short_name)
         except state_store.BackendUnreadableError:

@@ -4,6 +4,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+lazy from filelock import FileLock, Timeout
+
 
 @contextmanager
 def hold(path: Path, on_wait: Callable[[], None] = lambda: None) -> Iterator[None]:
@@ -11,8 +13,6 @@ def hold(path: Path, on_wait: Callable[[], None] = lambda: None) -> Iterator[Non
 
     The operating system releases the lock of a killed process, and the next holder removes its file.
     """
-    from filelock import FileLock, Timeout  # slow to import, and most commands never take a lock
-
     lock = FileLock(path)
     try:
         lock.acquire(blocking=False)

@@ -9,15 +9,14 @@ from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy from cryptography.exceptions import InvalidTag
+lazy from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.stack import PulumiStack, is_cloud, stack_setting
 from talos_stacks.findings import Finding, Location
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 PASSPHRASE = "PULUMI_CONFIG_PASSPHRASE"  # noqa: S105 - the name of a variable
 _ROUNDS = 1_000_000
@@ -30,8 +29,6 @@ def has_passphrase() -> bool:
 
 def cipher_of(passphrase: str, salt: bytes) -> AESGCM:
     """Return the cipher with which Pulumi encrypts a stack's secrets. Deriving its key takes half a second."""
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # slow to import
-
     return AESGCM(hashlib.pbkdf2_hmac("sha256", passphrase.encode(), salt, _ROUNDS))
 
 
@@ -40,8 +37,6 @@ def empty_passphrase(stack: str, folder: Path | None) -> Iterator[Finding]:
     state = stack_setting(stack, folder, "encryptionsalt")
     if not state or given_passphrase() or stack_setting(stack, folder, "secretsprovider") not in _PASSPHRASE_PROVIDERS:
         return
-    from cryptography.exceptions import InvalidTag
-
     try:
         _, salt, _, nonce, encrypted = state.split(":")
         cipher_of("", b64decode(salt)).decrypt(b64decode(nonce), b64decode(encrypted), None)

@@ -15,6 +15,9 @@ from talos_stacks.engine.lock_holders import current_holders, require_dead_holde
 from talos_stacks.engine.stack import PulumiStack, parse_json
 from talos_stacks.project import PROJECT
 from talos_stacks.state import StateIndex, StateResource
+lazy from talos_stacks.engine.credential_copies import with_inputs
+lazy from talos_stacks.engine.credentials import find_credential_problem, unstored_logins
+lazy from talos_stacks.topology.platforms import PLATFORMS
 
 _REPEATABLE = {
     "pulumi",
@@ -70,8 +73,6 @@ def require_access_to_orphans(
     """Raise PulumiError unless the platform accepts the credential. The suggested command repeats ``force``."""
     if not has_orphans(deployment):
         return
-    from talos_stacks.engine.credentials import find_credential_problem  # slow to import
-
     problem = find_credential_problem(stack)
     if problem is None:
         return
@@ -91,9 +92,6 @@ def clean_up(stack: PulumiStack, deployment: Mapping[str, Any], *, may_leave_orp
 
     Raises OrphanError, which names each that may be left.
     """
-    from talos_stacks.engine.credential_copies import with_inputs  # these are slow to import
-    from talos_stacks.engine.credentials import unstored_logins
-
     # The state cannot get these yet, because its import would drop the operations.
     logins = unstored_logins(stack) if has_orphans(deployment) else {}
     actions, failures = [], []
@@ -132,8 +130,6 @@ def clean_up_operation(
 
 
 def _handle_orphan(stack: PulumiStack, resource: StateResource, state: StateIndex | None) -> str:
-    from talos_stacks.topology.platforms import PLATFORMS  # slow to import, like the modules that delete orphans
-
     config = cache(partial(_decrypted_config, stack))
 
     def read_config(key: str) -> Any:

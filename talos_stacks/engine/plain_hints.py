@@ -8,6 +8,7 @@ from talos_stacks.core.environment import StackName, use_organization
 from talos_stacks.core.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
 from talos_stacks.engine.flags import STACK_FLAGS
 from talos_stacks.engine.tools.shims import is_on_users_path, scripts_folder
+lazy from talos_stacks.engine.invocation import invocations, option_values
 
 _UP = re.compile(r"(?<!the command `)talos-stacks up(?![\w-]| --all)")
 """A message says "the command `talos-stacks up`" where ``pulumi up`` would not do."""
@@ -34,8 +35,6 @@ def address_plain_hints(stack: str, text: str) -> str:
 
 def _has_only_pulumi(stack: str) -> bool:
     """Return whether Pulumi runs this process for a user who can type ``pulumi``, but not ``talos-stacks``."""
-    from talos_stacks.engine.invocation import invocations  # slow to import
-
     if os.environ.get(LAB_PREFIX) or is_on_users_path("talos-stacks"):
         return False
     return is_on_users_path("pulumi") and bool(invocations(stack))
@@ -54,8 +53,6 @@ def _for_plain_pulumi(text: str) -> str:
 
 def _find_name(stack: str, selected: StackName) -> StackName:
     """Return the stack's name as Pulumi got it. A provider has no other source for the organization."""
-    from talos_stacks.engine.invocation import option_values  # slow to import
-
     for name in (*map(StackName.parse, option_values(*STACK_FLAGS)), selected):
         if name.stack == stack:
             return name

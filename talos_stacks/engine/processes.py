@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NamedTuple
 
+lazy import psutil
+
 _START_FIELD = 19
 """The index of ``starttime`` in /proc/PID/stat, after the process's name. Source: proc_pid_stat(5)."""
 
@@ -32,8 +34,6 @@ class ProcessStart(NamedTuple):
 
 def current_user() -> User:
     """Return this process's user as Pulumi sees it: the user database takes precedence over $USER and $HOME."""
-    import psutil  # slow to import
-
     name = psutil.Process().username()
     try:
         return User(name, Path(f"~{name}").expanduser())
@@ -43,8 +43,6 @@ def current_user() -> User:
 
 def command_line(pid: int) -> str:
     """Return a process's command line, or "" if it has exited."""
-    import psutil  # slow to import
-
     try:
         process = psutil.Process(pid)
         with contextlib.suppress(psutil.AccessDenied):  # macOS shows only the name of another user's process
@@ -56,8 +54,6 @@ def command_line(pid: int) -> str:
 
 def process_start(pid: int) -> ProcessStart | None:
     """Return the start of a process, or None if it has exited or cannot be inspected."""
-    import psutil  # slow to import
-
     try:
         if sys.platform == "linux":  # psutil would add the boot time, which moves with the clock
             fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
@@ -70,8 +66,6 @@ def process_start(pid: int) -> ProcessStart | None:
 
 def owner_and_start_time(pid: int) -> tuple[str, float] | None:
     """Return a process's user and the Unix time of its start by the present clock, or None if they cannot be read."""
-    import psutil  # slow to import
-
     try:
         process = psutil.Process(pid)
         return process.username(), process.create_time()
@@ -81,8 +75,6 @@ def owner_and_start_time(pid: int) -> tuple[str, float] | None:
 
 def descendants_with(variable: str, value: str) -> list[int]:
     """Return the descendants of this process that were started with an environment variable, parents first."""
-    import psutil  # slow to import
-
     pids = []
     for process in psutil.Process().children(recursive=True):
         with contextlib.suppress(psutil.Error):
@@ -108,8 +100,6 @@ def send_signal(processes: Iterable[int], number: signal.Signals) -> None:
 
 def is_running(pid: int) -> bool:
     """Return whether a process is running. A zombie is not."""
-    import psutil  # slow to import
-
     try:
         return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:

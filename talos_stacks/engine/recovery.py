@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.core.console.terminal import write_message
@@ -28,9 +28,10 @@ from talos_stacks.engine.statefiles import SCHEME, StateFiles
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers
-
-if TYPE_CHECKING:
-    from talos_stacks.engine.state_store import StateBackup
+lazy from talos_stacks.engine import state_store
+lazy from talos_stacks.engine.credentials import store_credentials
+lazy from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
+lazy from talos_stacks.engine.state_store import StateBackup
 
 
 def save_copy(stack: PulumiStack, deployment: Mapping[str, Any]) -> Path:
@@ -123,8 +124,6 @@ def _repair_invalid(
 
 
 def _store_credentials(stack: PulumiStack) -> list[str]:
-    from talos_stacks.engine.credentials import store_credentials  # slow to import
-
     return store_credentials(stack)
 
 
@@ -173,8 +172,6 @@ def _refresh_root(stack: PulumiStack, deployment: dict[str, Any], option: str) -
 
 def _list_backups(stack: PulumiStack, url: str) -> list[StateBackup]:
     """Return the newest readable backups, or none if the backend does not expose its files. Raises PulumiError."""
-    from talos_stacks.engine import state_store  # takes 0.1 s to import, and is rarely needed
-
     return state_store.newest_backups(url, stack.short_name, project=project_name(stack.folder))
 
 
@@ -191,8 +188,6 @@ def _restore_backup(
     stack: PulumiStack, url: str, backups: Sequence[StateBackup], requested: str, force: bool
 ) -> list[str]:
     """Restore the backup that ``--restore`` selects, and return one line per action. Raises PulumiError."""
-    from talos_stacks.engine import state_store  # takes 0.1 s to import
-
     if not backups:
         problem = (
             f"{url} has no readable backup of it"
@@ -221,8 +216,6 @@ def _restore_backup(
 
 def replace_state(stack: PulumiStack, deployment: dict[str, Any], force: bool) -> list[str]:
     """Replace a state that may be missing or unreadable, and return a line per removed lock. Raises PulumiError."""
-    from talos_stacks.engine import state_store  # takes 0.1 s to import
-
     holders = _import_state(stack, deployment)
     if holders:
         require_dead_holders(stack, holders, force)
@@ -287,8 +280,6 @@ def run(
 
     ``recover_nodes`` runs once a gateway's leftover ports are closed, and returns further actions.
     """
-    from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
-
     ask_for_passphrase(stack.name, stack.folder)
     try:
         with closing_ports_if_locked(stack):

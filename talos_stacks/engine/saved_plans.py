@@ -35,6 +35,9 @@ from talos_stacks.state.update_records import (
     needs_nodes_for_preview,
     needs_refresh,
 )
+lazy from talos_stacks.engine.ports.port_access import open_ports
+lazy from talos_stacks.engine.ports.port_forwards import Purpose
+lazy from talos_stacks.topology.stackfile import NoStackError, StackFileError, read, settings_files
 
 _EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
 """The swap and backup files that an editor rewrites while a patch is open."""
@@ -42,8 +45,6 @@ _EDITOR_FILE = re.compile(r"\..*\.sw[a-p]|.*~|#.*#")
 
 def digest_each_file(folder: Path, stack: str) -> dict[str, str]:
     """Return the digests of a stack's file, its shared files and the patches, by their paths in the project."""
-    from talos_stacks.topology.stackfile import settings_files  # slow to import, and rarely needed
-
     files = [*settings_files(stack, folder), *sorted((folder / "patches").rglob("*"))]
     digests = {}
     for file in files:
@@ -137,8 +138,6 @@ def digest_state(state: StateIndex) -> str:
 
 
 def _digest_inputs(folder: Path, stack: str) -> dict[str, str]:
-    from talos_stacks.topology.stackfile import NoStackError, StackFileError, read  # slow to import
-
     # The pipelines keep their plans when only Markdown changes.
     digests = {name: digest for name, digest in digest_each_file(folder, stack).items() if not name.endswith(".md")}
     # Only the config counts, because even a preview rewrites a stack file that lacks the key of the stack's secrets.
@@ -264,9 +263,6 @@ def _reaching_nodes(stack: PulumiStack, state: StateIndex) -> contextlib.Abstrac
     """Return the context in which a preview finds on the nodes what the update will find. Raises PulumiError."""
     if not needs_nodes_for_preview(state):
         return contextlib.nullcontext()
-    from talos_stacks.engine.ports.port_access import open_ports  # these are slow to import
-    from talos_stacks.engine.ports.port_forwards import Purpose
-
     return open_ports(stack, Purpose.PREVIEW)
 
 

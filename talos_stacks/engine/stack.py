@@ -33,6 +33,9 @@ from talos_stacks.state import StateIndex
 from talos_stacks.state.provider_environment import conflicts_with_state, has_provider_variable
 from talos_stacks.state.resource import decrypted_secrets
 from talos_stacks.state.update_records import stored_releases
+lazy from talos_stacks.engine import state_store
+lazy from talos_stacks.machinery.errors import ConfigError
+lazy from talos_stacks.machinery.yaml.entries import parse_entries
 
 WITHOUT_CHECKPOINTS: Mapping[str, str] = {"PULUMI_SKIP_CHECKPOINTS": "true"}
 """The environment for a preview, in which Pulumi otherwise serializes and discards the whole state after each change.
@@ -147,9 +150,6 @@ def _top_level_value(file: Path, key: str) -> str:
         return value[1]
     if key not in text:
         return ""
-    from talos_stacks.machinery.errors import ConfigError  # slow to import, and needed only for forms such as JSON
-    from talos_stacks.machinery.yaml.entries import parse_entries
-
     try:
         return next((entry.text for root in parse_entries(text) if (entry := root.get(key))), "")
     except ConfigError:  # Pulumi reports it
@@ -298,8 +298,6 @@ class PulumiStack:
 
     def remove_lock_of(self, pid: int) -> None:
         """Remove the lock of a child process that has exited, if the backend's files can be written."""
-        from talos_stacks.engine import state_store  # takes 0.1 s to import
-
         url = self.backend_url()
         if can_read_locks(url):
             with suppress(PulumiError):  # The next command reports the lock.

@@ -5,7 +5,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING
 
 from talos_stacks.core import tokens
 from talos_stacks.core.console.terminal import print_progress, warn
@@ -23,9 +22,9 @@ from talos_stacks.state.own_program import cluster_urns, has_stored_topology, st
 from talos_stacks.state.resource import KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.node_ranges import mapping
-
-if TYPE_CHECKING:
-    from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.migration.secrets_source import secrets_source
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.state.machine_secrets import DeployedSecrets
 
 
 def with_program_topology(
@@ -64,10 +63,6 @@ def read(stack: StackFile) -> DeployedState:
 
 def read_imported_secrets(stack: StackFile, topology: Topology) -> DeployedState | None:
     """Return a state with only the secrets that the first update would import, or None. Raises CliError."""
-    from talos_stacks.migration.secrets_source import secrets_source  # these are slow to import
-    from talos_stacks.state.deployed import DeployedState
-    from talos_stacks.state.machine_secrets import DeployedSecrets
-
     config = backend.secret_config(stack) if stack.may_have_secrets else {}
     source = secrets_source(topology, stack.folder, config)
     if source is None:
@@ -92,9 +87,6 @@ def read_if_available(stack: StackFile) -> DeployedState | None:
 
 def from_resources(stack: StackFile, resources: backend.Resources, config: Mapping[str, str]) -> DeployedState:
     """Read decrypted resources. Raises CliError if they contain no machine secrets."""
-    from talos_stacks.state.deployed import DeployedState  # these are slow to import
-    from talos_stacks.state.machine_secrets import DeployedSecrets
-
     whole = StateIndex(resources)
     state = whole.cluster
     if not state.outputs(tokens.SECRETS):

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.core.internal_variables import UNREACHABLE_VMS
@@ -12,9 +11,7 @@ from talos_stacks.engine.preview import PulumiPreview, next_steps, run_preview
 from talos_stacks.engine.stack import PulumiStack, combined_output
 from talos_stacks.findings import join_names
 from talos_stacks.state import StateIndex, urn_name
-
-if TYPE_CHECKING:
-    from talos_stacks.engine.credentials import OutdatedCredentials
+lazy from talos_stacks.engine.credentials import OutdatedCredentials, find_outdated, store_credentials
 
 _REFRESH = "--refresh"
 
@@ -39,8 +36,6 @@ def preview_update(
             return preview
         announce("==> a VM has migrated outside Pulumi, so this update refreshes the state")
         options = [*options, _REFRESH]
-    from talos_stacks.engine.credentials import find_outdated, store_credentials
-
     if may_write:
         actions = store_credentials(stack)
         for action in actions:

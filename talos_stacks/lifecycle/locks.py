@@ -8,12 +8,10 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from filelock import BaseFileLock, FileLock, Timeout
 
-if TYPE_CHECKING:
-    from talos_stacks.clients.talos import Credentials
+lazy from talos_stacks.clients.talos import Credentials
 
 _PAUSE_SUFFIX = "-pause"
 

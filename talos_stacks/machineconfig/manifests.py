@@ -22,6 +22,7 @@ from talos_stacks.machineconfig.render import TemplateFile
 from talos_stacks.machineconfig.sources import Sources, TotalSize
 from talos_stacks.machineconfig.templates.environment import TemplateRenderError
 from talos_stacks.topology import Topology
+lazy from talos_stacks.clients.talos.machine_config import declared, parse_objects
 
 SECRETS_SUFFIX = ".secrets"
 """Ends the name of the manifest that has the Secrets of another one."""
@@ -59,8 +60,6 @@ def _check_identities(manifest: Patch) -> Iterator[Finding]:
     """Reject an object that only a secret names, because the state lists these objects to keep them from pruning."""
     if not manifest.secrets:
         return
-    from talos_stacks.clients.talos.machine_config import parse_objects  # imports the slow Talos client
-
     documents = manifest.text.split("\n---")
     is_opaque = any(has_placeholder(text) and parse_objects(text) == [] for text in documents)
     named = [item for item in parse_objects(manifest.text) or () if isinstance(item.get("metadata"), dict)]
@@ -70,8 +69,6 @@ def _check_identities(manifest: Patch) -> Iterator[Finding]:
 
 
 def _read(patch: Patch, values: Mapping[str, str]) -> Iterator[tuple[str, list[Any]]]:
-    from talos_stacks.clients.talos.machine_config import declared, parse_objects  # imports the slow Talos client
-
     for name, text in declared(patch.text).manifests.items():
         if name.endswith(SECRETS_SUFFIX):
             yield name.removesuffix(SECRETS_SUFFIX), list(secret_objects([patch], values).values())

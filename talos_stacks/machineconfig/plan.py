@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machineconfig.cilium import CiliumSettings
@@ -23,9 +22,10 @@ from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machineconfig.sources import Sources, TotalSizeError, find_unused_data, require_file_sizes
 from talos_stacks.topology import Node, Topology, TopologyError, load
 from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
-
-if TYPE_CHECKING:
-    from talos_stacks.machineconfig.final_config import FinalConfig
+lazy from talos_stacks.machineconfig.checks import check_all
+lazy from talos_stacks.machineconfig.derived_patches import with_kernel_arguments, with_resolver_document
+lazy from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+lazy from talos_stacks.machineconfig.talos_access import with_talos_access
 
 
 @dataclass(frozen=True)
@@ -79,8 +79,6 @@ class Plan:
 
     def final_config(self, node: Node) -> FinalConfig | None:
         """Return a node's config with placeholders, or None if it cannot be built. It must not be modified."""
-        from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config  # slow to import
-
         if node.name not in self._final_configs:
             config = build_shared_config(self.topology, node, self.patches[node.name])
             self._final_configs[node.name] = config if isinstance(config, FinalConfig) else None
@@ -169,12 +167,8 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
         if node.name in patches:
             patches[node.name] = without_defaults(topology, node, patches[node.name])
         if any("searchDomains" in patch.text for patch in patches.get(node.name, ())):
-            from talos_stacks.machineconfig.derived_patches import with_resolver_document  # imports the slow checks
-
             patches[node.name] = with_resolver_document(topology, node, patches[node.name])
         if node.name in patches and topology.image_of(node).extra_kernel_args:
-            from talos_stacks.machineconfig.derived_patches import with_kernel_arguments  # imports the slow checks
-
             patches[node.name] = with_kernel_arguments(topology, node, patches[node.name])
     keys: list[Patch] = []
     for node in topology.controlplanes:
@@ -182,8 +176,6 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
             keys = [] if inline_secrets else list(filter(is_gitops_key, patches[node.name]))
             patches[node.name] = (*(patch for patch in patches[node.name] if patch not in keys), *manifests.inline)
             if topology.talos_access:
-                from talos_stacks.machineconfig.talos_access import with_talos_access  # imports the slow checks
-
                 patches[node.name] = with_talos_access(topology, node, patches[node.name])
     rendered = (*manifests.inline, *manifests.secrets, *manifests.bootstrap)
     warnings += tuple(dict.fromkeys(warning for patch in rendered for warning in patch.deprecations))
@@ -210,8 +202,6 @@ def _cilium_behind_firewall(topology: Topology, sources: Sources, manifests: Man
 
 
 def _check(plan: Plan, findings: tuple[Finding, ...], sources: Sources) -> Plan:
-    from talos_stacks.machineconfig.checks import check_all  # slow to import, and `status` rarely needs it
-
     topology = plan.topology
     # The checks also cover the withheld patches, and verify the stack keys that only those apply.
     withheld = {node.name: plan.withheld for node in topology.controlplanes}

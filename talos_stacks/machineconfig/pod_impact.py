@@ -24,6 +24,7 @@ from talos_stacks.machineconfig.version_changes.conditions import MOUNTED_KINDS,
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.role import ROLE_ANNOTATION
+lazy from talos_stacks.clients.talos.machine_config import parse_objects
 
 _UNLESS = "unless another control plane node runs it"
 _SWITCHES = {
@@ -189,8 +190,6 @@ def _exemptions(configuration: Any) -> set[tuple[str, str]]:
 
 
 def _namespaces(manifest: str) -> Iterator[tuple[str, Any]]:
-    from talos_stacks.clients.talos.machine_config import parse_objects  # imports the slow Talos client
-
     for item in parse_objects(manifest) or ():
         if get(item, "kind") == "Namespace":
             yield str(get(item, "metadata", "name")), get(item, "metadata", "labels", _ENFORCE)

@@ -16,6 +16,9 @@ from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.clients.kubernetes.addons import is_calico_installation, is_cni
+lazy from talos_stacks.clients.talos.machine_config import parse_objects
+lazy from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 
 FLANNEL, KUBE_PROXY = "Talos's Flannel", "kube-proxy"
 _CNI_NAME = ("cluster", "network", "cni", "name")
@@ -100,16 +103,12 @@ def _external_parts(config: Configuration) -> Iterator[NetworkPart]:
 def _part_of_text(manifest: str, text: str) -> NetworkPart:
     if not _MAY_MATTER.search(text):
         return NetworkPart((), manifest, _known_cni(manifest), has_secret=has_placeholder(text))
-    from talos_stacks.clients.talos.machine_config import parse_objects  # imports the slow Talos client
-
     objects = [item for item in parse_objects(text) or () if isinstance(item, dict)]
     return replace(part_of_objects((), manifest, objects), has_secret=has_placeholder(text))
 
 
 def _classify(manifest: str, objects: _Objects) -> tuple[str, str]:
     """Return the CNI and the service proxy that a manifest installs. Each is empty if there is none."""
-    from talos_stacks.clients.kubernetes.addons import is_calico_installation, is_cni  # slow to import
-
     cni, service_proxy, is_chained = _known_cni(manifest), "", False
     for item in objects:
         if item.get("kind") == "DaemonSet":
@@ -156,9 +155,6 @@ def find_cilium(topology: Topology, control_planes: Iterable[tuple[Node, Sequenc
     for node, patches in control_planes:
         if not any(CONFIG_MAP in patch.text for patch in patches):
             continue
-        # These are slow to import, and most stacks do not get here.
-        from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
-
         final = build_shared_config(topology, node, patches, lenient=True)
         if isinstance(final, FinalConfig) and (part := cilium_part(final.configuration)):
             return part.cilium

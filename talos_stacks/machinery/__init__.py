@@ -8,12 +8,17 @@
 tests/oracle compares the results with the Go library. The error messages are our own.
 """
 
-from typing import TYPE_CHECKING
-
-from talos_stacks.core.process import lazy_exports
-
-if TYPE_CHECKING:
-    from talos_stacks.machinery.exports import *  # noqa: F403
-else:
-    # The provider and the commands that only need `releases` start without cryptography.
-    __getattr__ = lazy_exports(__name__, f"{__name__}.exports")
+# The provider and the commands that only need `releases` start without cryptography.
+lazy from talos_stacks.machinery.clients import kubeconfig, kubeconfig_of, talosconfig
+lazy from talos_stacks.machinery.configuration import Configuration, parse_configuration
+lazy from talos_stacks.machinery.contract import Contract, contract_of
+lazy from talos_stacks.machinery.errors import ConfigError
+lazy from talos_stacks.machinery.generate import (
+    GenerateArgs,
+    check_cluster_endpoint,
+    generate_configuration,
+    read_patches,
+)
+lazy from talos_stacks.machinery.pki import client_certificate, generate_secrets
+lazy from talos_stacks.machinery.secrets import Bundle, KeyPair, read_secrets_yaml
+lazy from talos_stacks.machinery.validation import validate

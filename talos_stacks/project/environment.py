@@ -9,6 +9,7 @@ import json
 import shutil
 import sys
 from pathlib import Path
+lazy import venv
 
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.release import installed_release
@@ -54,8 +55,6 @@ def link_environment(folder: Path) -> None:
 
 def read_installation(environment: Path) -> None:
     """Make a .venv read the running installation. A link is replaced, and an environment keeps its own packages."""
-    import venv  # slow to import
-
     installation = running_installation()  # first, because this process may have started through the link
     if environment.is_symlink():
         environment.unlink()

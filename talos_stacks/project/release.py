@@ -8,9 +8,12 @@ import re
 from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
+lazy import tomllib
+lazy from importlib.metadata import version
 
 from talos_stacks.findings import FindingsError
 from talos_stacks.project import DATA, LOCK_FILE, PROJECT
+lazy from talos_stacks.project.lock import read_lock
 
 _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})(?:\.(\d{1,9}))?")
 
@@ -23,11 +26,7 @@ def installed_release() -> str:
     """
     source = DATA / "pyproject.toml"
     if source.is_file():
-        import tomllib  # slow to import
-
         return str(tomllib.loads(source.read_text(encoding="utf-8"))["project"]["version"])
-    from importlib.metadata import version  # slow to import
-
     return version(PROJECT)
 
 
@@ -38,8 +37,6 @@ def describe_newer_state(stack: str, releases: Iterable[str]) -> str:
 
 def describe_newer_project(folder: Path) -> str:
     """Return the problem and its fix if a newer release has written the project's lock file, or else ""."""
-    from talos_stacks.project.lock import read_lock  # slow to import
-
     try:
         lock = read_lock(folder)
     except FindingsError:  # reported when the patches are read

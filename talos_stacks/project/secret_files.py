@@ -6,6 +6,8 @@ The secret's value in the stack file is then a reference: an age identity file, 
 import re
 from pathlib import Path
 
+lazy import pyrage
+
 from talos_stacks.core import limits
 from talos_stacks.core.secrets.formats import AGE_IDENTITY
 from talos_stacks.core.secrets.masking import add_secrets
@@ -25,8 +27,6 @@ def reference_to(file: str, identity: str) -> str:
 
 def encrypt_secret(value: str, identity: str) -> str:
     """Return the content of an encrypted file. It is different on every call."""
-    import pyrage  # few stacks have such a file
-
     recipient = pyrage.x25519.Identity.from_str(identity).to_public()
     return pyrage.encrypt(value.encode(), [recipient], armored=True).decode()
 
@@ -36,8 +36,6 @@ def read_secret_file(value: str, project: Path) -> str | None:
     reference = _REFERENCE.fullmatch(value)
     if reference is None:
         return None
-    import pyrage
-
     file, identity = reference.groups()
     try:
         encrypted = limits.read_bytes(project / file, limits.DATA_BYTES)

@@ -25,6 +25,7 @@ from talos_stacks.simulator.rehearsal import bringup, report
 from talos_stacks.simulator.rehearsal.report import current_credentials
 from talos_stacks.simulator.run import STACK_NAME, Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
+lazy from talos_stacks.simulator.lab import proxmox
 
 USER_ERRORS = (LabError, StackError, ToolError, NamespaceError, control.ControlError)
 """Errors that are printed without a traceback."""
@@ -211,16 +212,12 @@ def _power(lab: Selection, machine: str, state: str) -> int:
 
 
 def _host(lab: Selection, host: str, state: str) -> int:
-    from talos_stacks.simulator.lab import proxmox  # imports the fake provider
-
     run = _running_lab(lab)
     _print(proxmox.set_state(run, read(run.stack, lab.project), host, state))
     return 0
 
 
 def _migrate(lab: Selection, node: str, host: str) -> int:
-    from talos_stacks.simulator.lab import proxmox  # imports the fake provider
-
     run = _running_lab(lab)
     _print(proxmox.migrate(run, read(run.stack, lab.project), node, host))
     return 0

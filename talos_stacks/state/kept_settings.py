@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
 
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig import NodeFacts, Patch, Plan
@@ -14,9 +13,7 @@ from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES, Ve
 from talos_stacks.machinery.releases.versions import Contract, parse_tag
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.node import Platform
-
-if TYPE_CHECKING:
-    from talos_stacks.state.deployed import AppliedConfig, DeployedState
+lazy from talos_stacks.state.deployed import AppliedConfig, DeployedState
 
 _LABEL = "topology.kubernetes.io/zone"
 _LABEL_PATCH = "all/42-zone."

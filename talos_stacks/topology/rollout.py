@@ -9,6 +9,7 @@ from pydantic_core.core_schema import CoreSchema, no_info_before_validator_funct
 from talos_stacks.topology.model import Model, reject, reject_unknown
 from talos_stacks.topology.role import LabelName, LabelValue
 from talos_stacks.topology.types import Flag, Integer, Name, StackName, distinct, typed, with_pattern
+lazy from talos_stacks.core import cel
 
 Preset = Literal["rook-ceph", "longhorn", "cloudnative-pg"]
 
@@ -16,8 +17,6 @@ Preset = Literal["rook-ceph", "longhorn", "cloudnative-pg"]
 def _expression(raw: object, *, is_heartbeat: bool = False) -> str:
     if not isinstance(raw, str) or not raw.strip():
         reject("is not a CEL expression", "use a string, such as \"status.phase == 'Ready'\"")
-    from talos_stacks.core import cel
-
     try:
         expression = cel.Expression(raw)
         expression.check_cost()

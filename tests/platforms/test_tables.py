@@ -59,7 +59,7 @@ def every_platform(kind):
         f"MODULE in components/nodes/{name}": isinstance(
             member(f"talos_stacks.components.nodes.{name}", "MODULE"), PlatformModule
         ),
-        "talos_stacks/topology/exports.py": all(hasattr(topology, model) for model in models),
+        "talos_stacks/topology/__init__.py": all(hasattr(topology, model) for model in models),
         "talos_stacks/topology/inputs.py (make schema)": all(hasattr(inputs, f"{model}Args") for model in models),
         "_BY_PLATFORM in talos_stacks/cli/commands/new/questions.py": kind.kind in _BY_PLATFORM,
         "PLATFORMS in talos_stacks/cli/commands/cost.py, or WITHOUT_PRICES in this test": (

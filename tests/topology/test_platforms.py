@@ -62,7 +62,7 @@ def test_shared_code_uses_no_platform_classes() -> None:
     names = [name for platform in PLATFORMS.values() for name in (platform.settings.__name__, platform.node.__name__)]
     for package in ("talos_stacks/topology", "talos_stacks/machineconfig", "components", "talos_stacks/cli"):
         for file in sorted((ROOT / package).rglob("*.py")):
-            lists_all = file.parent.name == "topology" and file.name in ("exports.py", "inputs.py")
+            lists_all = file.parent.name == "topology" and file.name in ("__init__.py", "inputs.py")
             is_platform_code = "platforms" in file.parts or "nodes" in file.parts or lists_all
             assert is_platform_code or not any(name in file.read_text() for name in names), file
 

@@ -10,18 +10,19 @@ from typing import Any, cast
 from talos_stacks.topology import inputs
 from tools.docs.formatting import prose, table
 
-PACKAGES = {
-    "talos_stacks": ("talos_stacks", "talos_stacks.components.exports"),
-    "talos_stacks.topology": ("talos_stacks.topology.exports",),
-    "talos_stacks.topology.stackfile": ("talos_stacks.topology.stackfile",),
-    "talos_stacks.machineconfig": ("talos_stacks.machineconfig",),
-    "talos_stacks.machinery": ("talos_stacks.machinery.exports",),
-    **{
-        f"talos_stacks.{name}": (f"talos_stacks.{name}",)
-        for name in ["findings", "clients.talos", "clients.kubernetes", "clients.scaleway", "migration.talos"]
-    },
-}
-"""The public packages, and the modules that list their exports."""
+_SUBPACKAGES = (
+    "topology",
+    "topology.stackfile",
+    "machineconfig",
+    "machinery",
+    "findings",
+    "clients.talos",
+    "clients.kubernetes",
+    "clients.scaleway",
+    "migration.talos",
+)
+PACKAGES = ("talos_stacks", *(f"talos_stacks.{name}" for name in _SUBPACKAGES))
+"""The public packages."""
 
 _INTRODUCTION = """# Python API
 
@@ -36,11 +37,9 @@ annotation names the class that it takes:"""
 
 def exports(package: str) -> dict[str, object]:
     """Return the public names of a package, without the modules and foreign names that it imports for itself."""
-    names = set[str]()
-    for source in PACKAGES[package]:
-        module = import_module(source)
-        names.update(getattr(module, "__all__", None) or _declared(module), vars(module).get("_LAZY_MODULES", ()))
-    return {name: getattr(import_module(package), name) for name in sorted(names) if not name.startswith("_")}
+    module = import_module(package)
+    names = getattr(module, "__all__", None) or _declared(module)
+    return {name: getattr(module, name) for name in sorted(names) if not name.startswith("_")}
 
 
 def _declared(module: ModuleType) -> Iterator[str]:
@@ -55,9 +54,7 @@ def _declared(module: ModuleType) -> Iterator[str]:
         elif isinstance(node, ast.AnnAssign):
             yield ast.unparse(node.target)
         elif isinstance(node, ast.ImportFrom):
-            yield from (alias.name for alias in node.names if alias.name not in {*used, "*"})
-            if node.names[0].name == "*":
-                yield from _declared(import_module(str(node.module)))
+            yield from {alias.asname or alias.name for alias in node.names} - used
 
 
 def blocks() -> Iterator[str]:

@@ -1,29 +1,29 @@
 """`talos-stacks access`: issue a short-lived talosconfig with a single role."""
 
-import getpass
-import json
 import os
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
-from pathlib import Path
+lazy import getpass
+lazy import json
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, node_option, output_option, stack_option
 from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.core.console.terminal import print_progress, print_unmasked
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import audit, stack_state
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.cluster.node_ports import note_closed_ports
-from talos_stacks.machinery import talosconfig
 from talos_stacks.machinery.clients import ROLES, ClientIdentity, issue_identity
-from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.topology import Topology
-from talos_stacks.topology.port_forwards import talosctl_endpoints
 from talos_stacks.topology.talos_access import ROLES_HELP
+lazy from talos_stacks.core.console.terminal import print_progress, print_unmasked
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import audit, stack_state
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.cluster.node_ports import note_closed_ports
+lazy from talos_stacks.machinery import talosconfig
+lazy from talos_stacks.project.git_ignore import keep_out_of_git
+lazy from talos_stacks.topology import Topology
+lazy from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 MIN_LIFETIME, MAX_LIFETIME = timedelta(minutes=1), timedelta(days=7)
 STDOUT = "-"

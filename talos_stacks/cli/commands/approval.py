@@ -5,13 +5,13 @@ import os
 import click
 
 from talos_stacks.cli.decorators import command, stack_option
-from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.clients.git_host import client_for_ci
-from talos_stacks.core.console.terminal import print_progress, print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.approval import PlanId, WorkflowRun, digest_states
-from talos_stacks.engine.workspace.stack_order import StackOrder
-from talos_stacks.project import StackRef
+lazy from talos_stacks.cli.options import Options, resolve_project
+lazy from talos_stacks.clients.git_host import client_for_ci
+lazy from talos_stacks.core.console.terminal import print_progress, print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.approval import PlanId, WorkflowRun, digest_states
+lazy from talos_stacks.engine.workspace.stack_order import StackOrder
+lazy from talos_stacks.project import StackRef
 
 _ABOUT = """Tie an approval in GitHub Actions to the plans that were reviewed. pipelines/run calls this command.
 

@@ -4,19 +4,19 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from functools import cache
-from pathlib import Path
 from typing import Any
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stack_names
-from talos_stacks.cli.output.reports import print_checks
-from talos_stacks.core.console.hints import address_hints_to
-from talos_stacks.core.console.terminal import colorize, print_json, print_lines, warn
-from talos_stacks.core.environment import job_variable
-from talos_stacks.engine.stack_file import read
-from talos_stacks.engine.workspace.checks import (
+lazy from talos_stacks.cli.output.reports import print_checks
+lazy from talos_stacks.core.console.hints import address_hints_to
+lazy from talos_stacks.core.console.terminal import colorize, print_json, print_lines, warn
+lazy from talos_stacks.core.environment import job_variable
+lazy from talos_stacks.engine.stack_file import read
+lazy from talos_stacks.engine.workspace.checks import (
     StackResult,
     check_stack,
     cross_stack_warnings,
@@ -25,13 +25,13 @@ from talos_stacks.engine.workspace.checks import (
     shared_findings,
     unguarded_workflows,
 )
-from talos_stacks.engine.workspace.lasting_storage import check_lasting_storage
-from talos_stacks.findings import Finding, format_path, join_names, plural
-from talos_stacks.machineconfig.checks import CHECKS, finding_key
-from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
-from talos_stacks.migration.exposed_secrets import KeysInGit
-from talos_stacks.project import ignored_stack_files, revisions
-from talos_stacks.topology.stackfile import StackFileError
+lazy from talos_stacks.engine.workspace.lasting_storage import check_lasting_storage
+lazy from talos_stacks.findings import Finding, format_path, join_names, plural
+lazy from talos_stacks.machineconfig.checks import CHECKS, finding_key
+lazy from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
+lazy from talos_stacks.migration.exposed_secrets import KeysInGit
+lazy from talos_stacks.project import ignored_stack_files, revisions
+lazy from talos_stacks.topology.stackfile import StackFileError
 
 _ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
 with its file, line, node, value and fix.

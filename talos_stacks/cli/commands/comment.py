@@ -6,11 +6,11 @@ from typing import NoReturn
 import click
 
 from talos_stacks.cli.decorators import command
-from talos_stacks.cli.options import Options
-from talos_stacks.clients.git_host import GitHostClient, client_for_ci, first_line
-from talos_stacks.core.console.terminal import print_progress, print_verbatim
-from talos_stacks.core.errors import CliError
-from talos_stacks.project.texts import read_input
+lazy from talos_stacks.cli.options import Options
+lazy from talos_stacks.clients.git_host import GitHostClient, client_for_ci, first_line
+lazy from talos_stacks.core.console.terminal import print_progress, print_verbatim
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.project.texts import read_input
 
 _ABOUT = """Post a text as a comment on the pull or merge request that the current CI pipeline runs for. An
 existing comment with the same first line is updated instead, so each stack has one comment.

@@ -1,12 +1,12 @@
 """`talos-stacks completion`: print a shell completion script."""
 
 import click
-from click.shell_completion import get_completion_class
+lazy from click.shell_completion import get_completion_class
 
 from talos_stacks.cli.decorators import command
-from talos_stacks.cli.main import COMPLETION_VARIABLE, root
-from talos_stacks.cli.options import Options
-from talos_stacks.core.console.terminal import print_verbatim
+lazy from talos_stacks.cli.main import COMPLETION_VARIABLE, root
+lazy from talos_stacks.cli.options import Options
+lazy from talos_stacks.core.console.terminal import print_verbatim
 
 _SHELLS = ("bash", "zsh", "fish", "powershell")
 _ABOUT = """Print a completion script for your shell. It completes commands, options, files and the names of the

@@ -1,18 +1,18 @@
 """`talos-stacks cost`: estimate a stack's monthly cost from its platform's list prices."""
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import asdict
-from decimal import Decimal
 from typing import Any, Protocol
+lazy from dataclasses import asdict
+lazy from decimal import Decimal
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
-from talos_stacks.cli.options import Options, selected_stacks
-from talos_stacks.core.console.terminal import format_table, print_json, print_result
-from talos_stacks.engine.stack_file import StackFile, read_topology
-from talos_stacks.engine.workspace.foundations import read_foundation
-from talos_stacks.platforms.bill import Bill, Part, PriceList
 from talos_stacks.platforms.scaleway import cost as scaleway_cost
-from talos_stacks.topology import Topology
+lazy from talos_stacks.cli.options import Options, selected_stacks
+lazy from talos_stacks.core.console.terminal import format_table, print_json, print_result
+lazy from talos_stacks.engine.stack_file import StackFile, read_topology
+lazy from talos_stacks.engine.workspace.foundations import read_foundation
+lazy from talos_stacks.platforms.bill import Bill, Part, PriceList
+lazy from talos_stacks.topology import Topology
 
 
 class PricedPlatform(Protocol):

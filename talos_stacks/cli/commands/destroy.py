@@ -1,53 +1,53 @@
 """`talos-stacks destroy`: destroy a cluster or a foundation."""
 
 import sys
-import time
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import nullcontext
-from dataclasses import replace
 from functools import partial
 from typing import Any
+lazy import time
+lazy from dataclasses import replace
 
 import click
 
-from talos_stacks.cli.commands.up import summary
-from talos_stacks.cli.commands.up.preparation import recover_dead_update
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.pulumi_run import UpdateResult, new_log, run_update
-from talos_stacks.cli.output.reports import describe_kind
-from talos_stacks.core import tokens
-from talos_stacks.core.console.entrypoint import INTERRUPTED
-from talos_stacks.core.console.terminal import colorize, print_lines, print_progress, printable
-from talos_stacks.core.errors import CliError
-from talos_stacks.core.internal_variables import DEPLOYED_ROSTER, DESTROY
-from talos_stacks.core.progress import WARNING_PREFIX
-from talos_stacks.engine import backend, stack_state, updates
-from talos_stacks.engine.cluster.context import load_topology, run_async
-from talos_stacks.engine.cluster.node_ports import reaching_nodes
-from talos_stacks.engine.credentials import store_credentials
-from talos_stacks.engine.destroy import checks
-from talos_stacks.engine.destroy.checks import (
+lazy from talos_stacks.cli.commands.up import summary
+lazy from talos_stacks.cli.commands.up.preparation import recover_dead_update
+lazy from talos_stacks.cli.options import Options, deployed_stack
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.cli.output.pulumi_run import UpdateResult, new_log, run_update
+lazy from talos_stacks.cli.output.reports import describe_kind
+lazy from talos_stacks.core import tokens
+lazy from talos_stacks.core.console.entrypoint import INTERRUPTED
+lazy from talos_stacks.core.console.terminal import colorize, print_lines, print_progress, printable
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.core.internal_variables import DEPLOYED_ROSTER, DESTROY
+lazy from talos_stacks.core.progress import WARNING_PREFIX
+lazy from talos_stacks.engine import backend, stack_state, updates
+lazy from talos_stacks.engine.cluster.context import load_topology, run_async
+lazy from talos_stacks.engine.cluster.node_ports import reaching_nodes
+lazy from talos_stacks.engine.credentials import store_credentials
+lazy from talos_stacks.engine.destroy import checks
+lazy from talos_stacks.engine.destroy.checks import (
     describe_destroyed_foundation,
     describe_leftovers,
     require_unused_foundation,
 )
-from talos_stacks.engine.destroy.resets import require_resets
-from talos_stacks.engine.destroy.snapshot import DestroySnapshot, is_only_opt_out
-from talos_stacks.engine.launcher import Launch
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.pending_operations import confirm_recovery, pending_operations
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.engine.updates import give_up, revoke_unused_consent
-from talos_stacks.engine.workspace.checks import conflicts_with_other_stacks
-from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.project import StackRef
-from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.own_program import destroyed_machines
-from talos_stacks.topology import Topology
+lazy from talos_stacks.engine.destroy.resets import require_resets
+lazy from talos_stacks.engine.destroy.snapshot import DestroySnapshot, is_only_opt_out
+lazy from talos_stacks.engine.launcher import Launch
+lazy from talos_stacks.engine.passphrase import ask_for_passphrase
+lazy from talos_stacks.engine.pending_operations import confirm_recovery, pending_operations
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.engine.updates import give_up, revoke_unused_consent
+lazy from talos_stacks.engine.workspace.checks import conflicts_with_other_stacks
+lazy from talos_stacks.findings import join_names
+lazy from talos_stacks.lifecycle.health.polling import WaitOptions
+lazy from talos_stacks.project import StackRef
+lazy from talos_stacks.state import StateIndex, StateResource
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.state.own_program import destroyed_machines
+lazy from talos_stacks.topology import Topology
 
 _ABOUT = """Destroy a cluster and its data. This resets every reachable node, deletes the platform's resources, such
 as VMs, and removes the secrets from the state. It cannot be undone.

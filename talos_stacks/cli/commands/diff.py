@@ -18,14 +18,6 @@ from talos_stacks.cli.decorators import (
     talosconfig_option,
 )
 from talos_stacks.cli.options import Options, deployed_stack, resolve_project
-from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result, print_verbatim, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import stack_state
-from talos_stacks.engine.cluster import running_configs
-from talos_stacks.engine.cluster.context import accepted_credentials
-from talos_stacks.engine.cluster.node_ports import reaching_nodes
-from talos_stacks.engine.cluster.running_configs import RunningConfig
 from talos_stacks.engine.configs.compare import (
     NodeDifference,
     diff_node,
@@ -35,17 +27,32 @@ from talos_stacks.engine.configs.compare import (
     running_and_rendered,
 )
 from talos_stacks.engine.configs.render_folders import RenderedConfig, RenderedStack, SecretDifference, diff_secrets
-from talos_stacks.engine.configs.render_folders import read as read_folders
-from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.engine.stack_file import StackFile, read
-from talos_stacks.findings import FindingsError, plural
-from talos_stacks.lifecycle.health.installation import reconfigure_hint
-from talos_stacks.lifecycle.node.task_inputs import use_routes
-from talos_stacks.machineconfig.provenance.lookup import Cause, OriginsTable, cause_finder
-from talos_stacks.machineconfig.provenance.origins import origins_table
-from talos_stacks.project import revisions
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.topology import Node, stackfile
+lazy from talos_stacks.core.console.hints import address_hints
+lazy from talos_stacks.core.console.terminal import (
+    colorize,
+    print_json,
+    print_progress,
+    print_result,
+    print_verbatim,
+    warn,
+)
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import stack_state
+lazy from talos_stacks.engine.cluster import running_configs
+lazy from talos_stacks.engine.cluster.context import accepted_credentials
+lazy from talos_stacks.engine.cluster.node_ports import reaching_nodes
+lazy from talos_stacks.engine.cluster.running_configs import RunningConfig
+lazy from talos_stacks.engine.configs.render_folders import read as read_folders
+lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
+lazy from talos_stacks.engine.stack_file import StackFile, read
+lazy from talos_stacks.findings import FindingsError, plural
+lazy from talos_stacks.lifecycle.health.installation import reconfigure_hint
+lazy from talos_stacks.lifecycle.node.task_inputs import use_routes
+lazy from talos_stacks.machineconfig.provenance.lookup import Cause, OriginsTable, cause_finder
+lazy from talos_stacks.machineconfig.provenance.origins import origins_table
+lazy from talos_stacks.project import revisions
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.topology import Node, stackfile
 
 _ABOUT = """Compare each node's running machine config with the one that your files produce now. You can also compare
 two Git revisions or two renderings. Nothing is changed.

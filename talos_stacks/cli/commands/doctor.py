@@ -1,23 +1,23 @@
 """`talos-stacks doctor`: check tools, backend and connectivity before the first `up`."""
 
 from collections.abc import Sequence
-from concurrent.futures import ThreadPoolExecutor
 from itertools import chain
+lazy from concurrent.futures import ThreadPoolExecutor
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
-from talos_stacks.cli.options import Options, named_stack, resolve_project
-from talos_stacks.core.console.terminal import colorize, print_json, print_result
-from talos_stacks.engine.configs.rendered_configs import prepare
 from talos_stacks.engine.doctor import machine
 from talos_stacks.engine.doctor.backend import check_backend
 from talos_stacks.engine.doctor.cluster import check_deployed_cluster
 from talos_stacks.engine.doctor.platform import check_bmcs, check_hardware, check_platform
-from talos_stacks.engine.doctor.results import CheckTarget, notice, passed
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.stack_file import read
-from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
 from talos_stacks.findings import Finding, Severity
-from talos_stacks.project import stack_names
+lazy from talos_stacks.cli.options import Options, named_stack, resolve_project
+lazy from talos_stacks.core.console.terminal import colorize, print_json, print_result
+lazy from talos_stacks.engine.configs.rendered_configs import prepare
+lazy from talos_stacks.engine.doctor.results import CheckTarget, notice, passed
+lazy from talos_stacks.engine.passphrase import ask_for_passphrase
+lazy from talos_stacks.engine.stack_file import read
+lazy from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
+lazy from talos_stacks.project import stack_names
 
 _CHECKS = (
     machine.check_pulumi,

@@ -6,12 +6,12 @@ from pathlib import Path
 import click
 
 from talos_stacks.cli.decorators import command, stack_option
-from talos_stacks.cli.options import Options, resolve_project, selected_stacks
-from talos_stacks.cli.output.diagram import Diagram, build_diagram
-from talos_stacks.core.console.terminal import print_json, print_result, print_verbatim
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.topology import TopologyError, load
+lazy from talos_stacks.cli.options import Options, resolve_project, selected_stacks
+lazy from talos_stacks.cli.output.diagram import Diagram, build_diagram
+lazy from talos_stacks.core.console.terminal import print_json, print_result, print_verbatim
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.topology import TopologyError, load
 
 DOCUMENT = Path("docs", "topologies.md")
 """The page with the diagrams of all stacks, relative to the project."""

@@ -7,22 +7,22 @@ from typing import Any
 import click
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
-from talos_stacks.cli.options import Options, selected_stacks
-from talos_stacks.core.console.terminal import colorize, print_json, print_verbatim
-from talos_stacks.core.errors import CliError
-from talos_stacks.core.secrets.formats import has_secret_object
-from talos_stacks.core.trees import map_strings, walk
-from talos_stacks.engine.configs.rendered_configs import prepare
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.machineconfig import paths
-from talos_stacks.machineconfig.final_config import SampledPaths
 from talos_stacks.machineconfig.paths import ConfigPath, Path
-from talos_stacks.machineconfig.placeholder import with_all_markers
-from talos_stacks.machineconfig.provenance.origins import Origins
 from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
-from talos_stacks.machineconfig.redaction import is_hidden, secret_files
-from talos_stacks.machinery.yaml import emit
-from talos_stacks.topology.node_ranges import expand_nodes
+lazy from talos_stacks.cli.options import Options, selected_stacks
+lazy from talos_stacks.core.console.terminal import colorize, print_json, print_verbatim
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.core.secrets.formats import has_secret_object
+lazy from talos_stacks.core.trees import map_strings, walk
+lazy from talos_stacks.engine.configs.rendered_configs import prepare
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.machineconfig import paths
+lazy from talos_stacks.machineconfig.final_config import SampledPaths
+lazy from talos_stacks.machineconfig.placeholder import with_all_markers
+lazy from talos_stacks.machineconfig.provenance.origins import Origins
+lazy from talos_stacks.machineconfig.redaction import is_hidden, secret_files
+lazy from talos_stacks.machinery.yaml import emit
+lazy from talos_stacks.topology.node_ranges import expand_nodes
 
 _ABOUT = """Show which file and line set a value in a node's machine config, and which values it overrode, newest
 first. For a map or a list, every value in it is explained, including those that a patch deleted.

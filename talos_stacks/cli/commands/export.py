@@ -1,29 +1,29 @@
 """`talos-stacks export`: write the files needed to manage a cluster with talosctl alone."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from pathlib import Path
+lazy from pathlib import Path
 
 import click
 
-from talos_stacks.cli.commands.render import patch_files
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
-from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.core.console.terminal import print_progress, print_result, warn
-from talos_stacks.core.environment import qualify
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import stack_state
-from talos_stacks.engine.configs.compare import running_and_rendered
 from talos_stacks.engine.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
-from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.findings import plural
-from talos_stacks.machineconfig.config_images import with_kubernetes_images
-from talos_stacks.machineconfig.diff import compare
-from talos_stacks.machineconfig.templates.context import NodeFacts
-from talos_stacks.machinery import client_certificate, talosconfig
-from talos_stacks.machinery.secrets import write_secrets_yaml
-from talos_stacks.project.write_files import write_all
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.topology.port_forwards import talosctl_endpoints
+lazy from talos_stacks.cli.commands.render import patch_files
+lazy from talos_stacks.cli.options import Options, deployed_stack
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn
+lazy from talos_stacks.core.environment import qualify
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import stack_state
+lazy from talos_stacks.engine.configs.compare import running_and_rendered
+lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
+lazy from talos_stacks.findings import plural
+lazy from talos_stacks.machineconfig.config_images import with_kubernetes_images
+lazy from talos_stacks.machineconfig.diff import compare
+lazy from talos_stacks.machineconfig.templates.context import NodeFacts
+lazy from talos_stacks.machinery import client_certificate, talosconfig
+lazy from talos_stacks.machinery.secrets import write_secrets_yaml
+lazy from talos_stacks.project.write_files import write_all
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.topology.port_forwards import talosctl_endpoints
 
 README = "README.md"
 _ABOUT = """Write the machine secrets, each node's applied machine config and its patches, a talosconfig, and a

@@ -2,9 +2,9 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from ipaddress import IPv4Address
 from pathlib import Path
 from typing import Any
+lazy from ipaddress import IPv4Address
 
 import click
 
@@ -20,25 +20,25 @@ from talos_stacks.cli.decorators import (
     talosconfig_option,
 )
 from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.cli.output.reports import counted, finding_json, print_written
 from talos_stacks.cli.usage import Group
-from talos_stacks.core.console.terminal import colorize, print_json, print_lines
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster import running_configs
-from talos_stacks.engine.cluster.context import run_async
-from talos_stacks.engine.configs.compare import NodeDifference
-from talos_stacks.engine.workspace.importing import StackImport, plan_import
 from talos_stacks.machinery.releases.versions import Version, parse_tag
-from talos_stacks.migration.sources import Source
-from talos_stacks.migration.sources.cluster import read_machines
 from talos_stacks.migration.sources.states import NODE_TYPES, read_pulumi, read_tofu
-from talos_stacks.migration.sources.talhelper import read_talhelper
-from talos_stacks.migration.sources.talosctl import read_talosctl
-from talos_stacks.migration.sources.topf import read_topf
 from talos_stacks.migration.talos import ImportedCluster, NodeSpec
-from talos_stacks.migration.talos.machine import IPV4_HINT
-from talos_stacks.project import is_project
-from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
+lazy from talos_stacks.cli.output.reports import counted, finding_json, print_written
+lazy from talos_stacks.core.console.terminal import colorize, print_json, print_lines
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster import running_configs
+lazy from talos_stacks.engine.cluster.context import run_async
+lazy from talos_stacks.engine.configs.compare import NodeDifference
+lazy from talos_stacks.engine.workspace.importing import StackImport, plan_import
+lazy from talos_stacks.migration.sources import Source
+lazy from talos_stacks.migration.sources.cluster import read_machines
+lazy from talos_stacks.migration.sources.talhelper import read_talhelper
+lazy from talos_stacks.migration.sources.talosctl import read_talosctl
+lazy from talos_stacks.migration.sources.topf import read_topf
+lazy from talos_stacks.migration.talos.machine import IPV4_HINT
+lazy from talos_stacks.project import is_project
+lazy from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _EXIT_CODES = """exit codes:
   0  the stack renders the machine configs that the nodes have, and passes `check`

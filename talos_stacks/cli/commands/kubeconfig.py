@@ -1,20 +1,20 @@
 """`talos-stacks kubeconfig`: add the cluster's admin context to the user's kubeconfig."""
 
 import os
-import shlex
 from contextlib import suppress
-from pathlib import Path
+lazy import shlex
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
-from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.core.console.terminal import print_result, print_unmasked
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import stack_state
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.cluster.node_ports import note_closed_ports
-from talos_stacks.engine.user_config import merge_kubeconfig
+lazy from talos_stacks.cli.options import Options, deployed_stack
+lazy from talos_stacks.core.console.terminal import print_result, print_unmasked
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import stack_state
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.cluster.node_ports import note_closed_ports
+lazy from talos_stacks.engine.user_config import merge_kubeconfig
 
 _STDOUT = "-"
 _ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other

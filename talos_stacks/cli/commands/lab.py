@@ -5,9 +5,9 @@ from importlib import import_module
 
 import click
 
-from talos_stacks.cli.decorators import SINGLE_STACK, Decorator, combine, command, stack_option
-from talos_stacks.cli.options import Options
 from talos_stacks.cli.usage import Group
+lazy from talos_stacks.cli.decorators import SINGLE_STACK, Decorator, combine, command, stack_option
+lazy from talos_stacks.cli.options import Options
 
 _ABOUT = """Control a lab: simulated Talos machines and platforms on this computer, with real Pulumi and etcd.
 A lab has its own Pulumi state and secrets, and never changes anything real.

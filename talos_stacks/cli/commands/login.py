@@ -1,14 +1,14 @@
 """`talos-stacks login`: get Talos API credentials with the user's own Kubernetes identity."""
 
-from pathlib import Path
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import PATH, command, output_option
-from talos_stacks.cli.options import Options
-from talos_stacks.core.console.terminal import print_json, print_result
-from talos_stacks.engine.login import Kubectl, default_path, fetch_credentials, merge_context
 from talos_stacks.topology.talos_access import MANUAL, ROLES_HELP, TALOS_ROLES
+lazy from talos_stacks.cli.options import Options
+lazy from talos_stacks.core.console.terminal import print_json, print_result
+lazy from talos_stacks.engine.login import Kubectl, default_path, fetch_credentials, merge_context
 
 _ABOUT = f"""Get a Talos role that the stack key talosAccess gives to one of your groups. This needs kubectl and
 your own kubeconfig, but neither the project nor the Pulumi state. kubectl signs you in as usual.

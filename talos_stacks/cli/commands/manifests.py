@@ -1,18 +1,18 @@
 """`talos-stacks manifests`: render a stack's Helm charts to files that previews and nodes use."""
 
-from pathlib import Path
-from tempfile import TemporaryDirectory
+lazy from pathlib import Path
+lazy from tempfile import TemporaryDirectory
 
 from talos_stacks.cli.decorators import command, stack_option
-from talos_stacks.cli.options import Options, resolve_project, selected_stacks
 from talos_stacks.cli.usage import Group
-from talos_stacks.core.console.terminal import print_progress, print_result, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.core.files import replace_file
-from talos_stacks.engine.stack_file import read_topology
-from talos_stacks.engine.tools import HELM, ensure_tool
-from talos_stacks.engine.workspace.charts import Charts
-from talos_stacks.machineconfig.helm.rendering import Helm
+lazy from talos_stacks.cli.options import Options, resolve_project, selected_stacks
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.core.files import replace_file
+lazy from talos_stacks.engine.stack_file import read_topology
+lazy from talos_stacks.engine.tools import HELM, ensure_tool
+lazy from talos_stacks.engine.workspace.charts import Charts
+lazy from talos_stacks.machineconfig.helm.rendering import Helm
 
 _UPDATE_ABOUT = """Render the charts in `manifests.charts` to patches/manifests/<cluster>/. Commit those files; a
 preview then needs neither Helm nor network access. Only outdated charts are rendered again. Helm 4 is taken

@@ -3,9 +3,9 @@
 import click
 
 from talos_stacks.cli.decorators import command
-from talos_stacks.cli.options import Options
-from talos_stacks.core.console.terminal import print_verbatim
-from talos_stacks.project.manual import read_manual
+lazy from talos_stacks.cli.options import Options
+lazy from talos_stacks.core.console.terminal import print_verbatim
+lazy from talos_stacks.project.manual import read_manual
 
 _ABOUT = """Print the index of the manual, a page, or one section, as Markdown. Name the page as a message cites it, as
 another page links to it, or by its name alone."""

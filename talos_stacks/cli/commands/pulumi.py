@@ -5,11 +5,11 @@ from collections.abc import Sequence
 import click
 
 from talos_stacks.cli.decorators import command
-from talos_stacks.cli.options import Options
-from talos_stacks.engine import command as wrapper
-from talos_stacks.project import find_project
-from talos_stacks.project.environment import restore_environment
-from talos_stacks.project.ignored_files import restore_ignored_files
+lazy from talos_stacks.cli.options import Options
+lazy from talos_stacks.engine import command as wrapper
+lazy from talos_stacks.project import find_project
+lazy from talos_stacks.project.environment import restore_environment
+lazy from talos_stacks.project.ignored_files import restore_ignored_files
 
 _ABOUT = """Run Pulumi with your own backend and credentials, even if it is not on PATH. Use this for what
 talos-stacks has no command for, such as logging in to a backend or setting a secret. For Pulumi's own help, run

@@ -1,26 +1,26 @@
 """`talos-stacks reboot`: reboot nodes through the gates of a rollout."""
 
-import asyncio
 from collections.abc import Collection, Sequence
 from functools import partial
+lazy import asyncio
 
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.reports import format_batches
-from talos_stacks.core.console.terminal import print_progress, print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.backend import pulumi_executable
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines
-from talos_stacks.engine.labs import resume_command
-from talos_stacks.findings import did_you_mean, plural
-from talos_stacks.lifecycle.rollout.cni_switch import CniSwitch
-from talos_stacks.lifecycle.rollout.order import RolloutOrder
-from talos_stacks.lifecycle.rollout.reboot import RollingReboot
-from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.cli.output.reports import format_batches
+lazy from talos_stacks.core.console.terminal import print_progress, print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.backend import pulumi_executable
+lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
+lazy from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines
+lazy from talos_stacks.engine.labs import resume_command
+lazy from talos_stacks.findings import did_you_mean, plural
+lazy from talos_stacks.lifecycle.rollout.cni_switch import CniSwitch
+lazy from talos_stacks.lifecycle.rollout.order import RolloutOrder
+lazy from talos_stacks.lifecycle.rollout.reboot import RollingReboot
+lazy from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
 
 _ABOUT = """Drain and reboot nodes as a rollout does. Control plane nodes go one at a time, and only if etcd keeps
 quorum. The workers follow zone by zone.

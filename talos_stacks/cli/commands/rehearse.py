@@ -2,9 +2,9 @@
 
 import click
 
-from talos_stacks.cli.commands import lab
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
-from talos_stacks.cli.options import Options
+lazy from talos_stacks.cli.commands import lab
+lazy from talos_stacks.cli.options import Options
 
 _ABOUT = """Try a change on simulated machines. This deploys the stack as it is committed, applies your working tree
 to that cluster, and reports what happened to each node. Nothing real is changed, and you need no credentials.

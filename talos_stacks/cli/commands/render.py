@@ -1,35 +1,39 @@
 """`talos-stacks render`: write each node's patches and machine config to a directory."""
 
-import json
 import re
-import signal
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import cache, partial
 from pathlib import Path
 from typing import Any
+lazy import json
+lazy import signal
+lazy from concurrent.futures import ProcessPoolExecutor
+lazy from multiprocessing import get_context
 
 import click
 
 from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stacks
-from talos_stacks.core.console import terminal_clock
-from talos_stacks.core.console.terminal import print_json, print_result, warn
-from talos_stacks.core.errors import CliError
 from talos_stacks.core.trees import once_per_object
-from talos_stacks.engine.configs import render_folders
-from talos_stacks.engine.configs.render_folders import Rendering
-from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.findings import plural
-from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.paths import format_config_path
-from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
-from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.machineconfig.provenance.origins import SectionOrigins, origins_table
-from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
-from talos_stacks.project.git_ignore import keep_out_of_git
+lazy from talos_stacks.core.console import terminal_clock
+lazy from talos_stacks.core.console.terminal import print_json, print_result, warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import stack_state
+lazy from talos_stacks.engine.configs import render_folders
+lazy from talos_stacks.engine.configs.compare import rendered_side
+lazy from talos_stacks.engine.configs.render_folders import Rendering
+lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.findings import plural
+lazy from talos_stacks.machineconfig.model import Patch
+lazy from talos_stacks.machineconfig.paths import format_config_path
+lazy from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
+lazy from talos_stacks.machineconfig.plan import Plan
+lazy from talos_stacks.machineconfig.provenance.origins import SectionOrigins, origins_table
+lazy from talos_stacks.machineconfig.redaction import DocumentPath, placeholder_paths
+lazy from talos_stacks.project.git_ignore import keep_out_of_git
 
 _ABOUT = """Write each node's rendered patches and final machine config to a directory, and remove the obsolete files
 of an earlier rendering there. This needs no Pulumi, credentials or network access.
@@ -126,9 +130,6 @@ def _render_stack(stack: StackFile, options: RenderOptions) -> tuple[PreparedSta
 
 def _start_fork(render: Callable[[], dict[str, str]], cleanup: ExitStack) -> Callable[[], dict[str, str]]:
     """Start rendering in a fork of this process, and return a function that waits for the files."""
-    from concurrent.futures import ProcessPoolExecutor  # slow to import
-    from multiprocessing import get_context
-
     pool = cleanup.enter_context(ProcessPoolExecutor(1, get_context("fork"), _set_up_fork, (render,)))
     with terminal_clock.paused():  # A fork could inherit the clock's lock while its thread holds it.
         return pool.submit(_run_fork_task).result
@@ -144,8 +145,6 @@ def _run_fork_task() -> dict[str, str]:
 
 
 def _prepare_with_secrets(stack: StackFile) -> PreparedStack:
-    from talos_stacks.engine import stack_state
-
     prepared = prepare(stack)
     try:
         deployed = stack_state.read(stack)
@@ -178,8 +177,6 @@ def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, 
         origins = prepared.origins(node) if options.origins else None
         secret_paths: Iterable[DocumentPath] = ()
         if options.show_secrets:
-            from talos_stacks.engine.configs.compare import rendered_side  # slow to import
-
             secret_paths = rendered_side(prepared, node, final).secret_paths
         elif origins:
             secret_paths = {path for section in origins.sections for path in _placeholder_paths(section)}

@@ -4,24 +4,26 @@ from collections.abc import Sequence
 
 import click
 
-from talos_stacks.cli.commands.up.planning import UpdateRequest
-from talos_stacks.cli.commands.up.preparation import open_stack
-from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.core import tokens
-from talos_stacks.core.console.terminal import print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.core.internal_variables import WITHOUT_ETCD
-from talos_stacks.engine import backend, updates
-from talos_stacks.engine.cluster.bmcs import power_cycle_environment
-from talos_stacks.engine.labs import resume_command
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.engine.stack_state import with_program_topology
-from talos_stacks.engine.updates import ReplacementMarker, urns_to_replace
-from talos_stacks.state import StateIndex
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.own_program import lacks_cluster
+lazy from talos_stacks.cli.commands.up.planning import UpdateRequest
+lazy from talos_stacks.cli.commands.up.preparation import open_stack
+lazy from talos_stacks.cli.commands.up.stack_update import update_stack
+lazy from talos_stacks.cli.options import Options, selected_stack
+lazy from talos_stacks.core import tokens
+lazy from talos_stacks.core.console.terminal import print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.core.internal_variables import WITHOUT_ETCD
+lazy from talos_stacks.engine import backend, updates
+lazy from talos_stacks.engine.cluster.bmcs import power_cycle_environment
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.labs import resume_command
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.engine.stack_state import with_program_topology
+lazy from talos_stacks.engine.updates import ReplacementMarker, urns_to_replace
+lazy from talos_stacks.state import StateIndex
+lazy from talos_stacks.state.blank_machines import blank_machines
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.state.own_program import lacks_cluster
 
 _ABOUT = """Erase a node's machine, including its local data, and give the node a new one with the same name and
 address. Like `up`, this shows the plan and asks for confirmation. All other pending changes are applied in the same
@@ -92,8 +94,5 @@ def _require_in_state(stack: StackFile, state: StateIndex, node: str) -> None:
 
 def _before_bootstrap(stack: StackFile, deployed: DeployedState) -> dict[str, str]:
     """Return the environment that keeps the removal from waiting for the etcd of a VM that never booted."""
-    from talos_stacks.engine.cluster.context import load_topology  # these are slow to import, and rarely needed
-    from talos_stacks.state.blank_machines import blank_machines
-
     topology = load_topology(with_program_topology(stack))
     return {WITHOUT_ETCD: " ".join(blank_machines(topology, deployed.nodes.keys()))}

@@ -5,25 +5,25 @@ from collections.abc import Sequence
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.options import Options, load_context, selected_stack
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.core.console.terminal import print_progress, print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import ClusterContext, find_node, run_async
-from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
-from talos_stacks.engine.cluster.snapshots import back_up_before
-from talos_stacks.engine.cluster.unfinished import forget_workloads, revert_removals
-from talos_stacks.engine.updates import reaching_reset_nodes
-from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.polling import warn
-from talos_stacks.lifecycle.health.untested import reject_untested
-from talos_stacks.lifecycle.node.direct_route import without_direct_route
-from talos_stacks.lifecycle.node.task_inputs import task_fields
-from talos_stacks.lifecycle.node_removal.run import remove_node, require_response
-from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.lifecycle.node_removal.steps import Erasure
-from talos_stacks.lifecycle.updates.differences import Requirements
-from talos_stacks.topology import Migration, Node
+lazy from talos_stacks.cli.options import Options, load_context, selected_stack
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.core.console.terminal import print_progress, print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import ClusterContext, find_node, run_async
+lazy from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
+lazy from talos_stacks.engine.cluster.snapshots import back_up_before
+lazy from talos_stacks.engine.cluster.unfinished import forget_workloads, revert_removals
+lazy from talos_stacks.engine.updates import reaching_reset_nodes
+lazy from talos_stacks.findings import join_names
+lazy from talos_stacks.lifecycle.health.polling import warn
+lazy from talos_stacks.lifecycle.health.untested import reject_untested
+lazy from talos_stacks.lifecycle.node.direct_route import without_direct_route
+lazy from talos_stacks.lifecycle.node.task_inputs import task_fields
+lazy from talos_stacks.lifecycle.node_removal.run import remove_node, require_response
+lazy from talos_stacks.lifecycle.node_removal.spec import Membership
+lazy from talos_stacks.lifecycle.updates.differences import Requirements
+lazy from talos_stacks.topology import Migration, Node
 
 _ABOUT = """Erase a node's system partitions, including the local volumes in /var, and remove the node from the
 cluster, as when it retires. Its machine then waits in maintenance mode.

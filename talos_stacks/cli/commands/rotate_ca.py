@@ -1,27 +1,27 @@
 """`talos-stacks rotate-ca`: rotate the Talos, Kubernetes or etcd CA of a running cluster."""
 
 from contextlib import ExitStack
-from pathlib import Path
+lazy from pathlib import Path
 
 import click
 
-from talos_stacks.cli.commands.up.planning import UpdateRequest
-from talos_stacks.cli.commands.up.preparation import open_stack
-from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.core import tokens
-from talos_stacks.core.console.terminal import print_progress
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import stack_state
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.labs import pulumi_config_file, resume_command
-from talos_stacks.engine.stack_file import read
-from talos_stacks.engine.workspace.editing import set_cluster_value
-from talos_stacks.lifecycle.updates.pending import PendingChanges
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.own_program import lacks_cluster
 from talos_stacks.state.resource import CA_KINDS
+lazy from talos_stacks.cli.commands.up.planning import UpdateRequest
+lazy from talos_stacks.cli.commands.up.preparation import open_stack
+lazy from talos_stacks.cli.commands.up.stack_update import update_stack
+lazy from talos_stacks.cli.options import Options, deployed_stack
+lazy from talos_stacks.core import tokens
+lazy from talos_stacks.core.console.terminal import print_progress
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import stack_state
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.labs import pulumi_config_file, resume_command
+lazy from talos_stacks.engine.stack_file import read
+lazy from talos_stacks.engine.workspace.editing import set_cluster_value
+lazy from talos_stacks.lifecycle.updates.pending import PendingChanges
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.state.own_program import lacks_cluster
 
 _ABOUT = """Revoke all talosconfigs, kubeconfigs or etcd certificates that a cluster's CA has signed, by rotating
 that CA. Nothing reboots. The command shows the plan and asks for confirmation.

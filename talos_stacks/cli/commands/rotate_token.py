@@ -1,9 +1,9 @@
 """`talos-stacks rotate-token`: rotate the bootstrap token that new nodes join with."""
 
-from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options
-from talos_stacks.state.resource import TOKEN
+lazy from talos_stacks.cli.commands.rotate_ca import rotate
+lazy from talos_stacks.cli.options import Options
+lazy from talos_stacks.state.resource import TOKEN
 
 _ABOUT = """Revoke the bootstrap token of a running cluster, and give all nodes a new one. The command shows the plan
 and asks for confirmation.

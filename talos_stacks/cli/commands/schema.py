@@ -3,10 +3,10 @@
 import click
 
 from talos_stacks.cli.decorators import command
-from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.core.console.terminal import print_result, print_verbatim
 from talos_stacks.project import SCHEMA_FILE
-from talos_stacks.topology.schema import schema_text
+lazy from talos_stacks.cli.options import Options, resolve_project
+lazy from talos_stacks.core.console.terminal import print_result, print_verbatim
+lazy from talos_stacks.topology.schema import schema_text
 
 _ABOUT = """Print the JSON schema of Pulumi.NAME.yaml. Editors find it through the first line of a stack file, and
 use it to complete keys and validate single values. Rules that involve several values are enforced by

@@ -1,15 +1,15 @@
 """`talos-stacks setup`: install a project's packages into its .venv, pinned and with hashes."""
 
 from talos_stacks.cli.decorators import command
-from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.core.console.terminal import print_progress, print_result, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.project import LOCK_FILE
-from talos_stacks.project.environment_update import built_environment, switch_environment
-from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, release_error
-from talos_stacks.project.lock import read_lock
-from talos_stacks.project.release import installed_release
-from talos_stacks.project.requirements import read_requirements, unverified_entries
+lazy from talos_stacks.cli.options import Options, resolve_project
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.project import LOCK_FILE
+lazy from talos_stacks.project.environment_update import built_environment, switch_environment
+lazy from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, release_error
+lazy from talos_stacks.project.lock import read_lock
+lazy from talos_stacks.project.release import installed_release
+lazy from talos_stacks.project.requirements import read_requirements, unverified_entries
 
 _ABOUT = """Install the packages in requirements.txt into the project's .venv, in which Pulumi runs the program. The
 dependencies of talos-stacks get the versions and hashes that this release has locked. Run the command in a fresh

@@ -5,9 +5,9 @@ from typing import Any
 import click
 
 from talos_stacks.cli.decorators import command, output_option
-from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.core.console.terminal import print_json, print_result, warn
-from talos_stacks.engine.workspace.stack_order import StackOrder
+lazy from talos_stacks.cli.options import Options, resolve_project
+lazy from talos_stacks.core.console.terminal import print_json, print_result, warn
+lazy from talos_stacks.engine.workspace.stack_order import StackOrder
 
 _ABOUT = """List the stacks that --all selects, in the order in which `up --all` changes them: each after its
 foundation and after the stacks in its `rollout.after`. This reads only the project's files.

@@ -2,17 +2,17 @@
 
 import click
 
-from talos_stacks.cli.commands.preview import markdown
-from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.decorators import command, yes_option
-from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.core.console.terminal import print_lines
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.preview import PulumiPreview
-from talos_stacks.engine.pull_request.guard import take_request
-from talos_stacks.findings import FindingsError
-from talos_stacks.topology.stackfile import StackFileError
+lazy from talos_stacks.cli.commands.preview import markdown
+lazy from talos_stacks.cli.commands.preview.summary import Preview
+lazy from talos_stacks.cli.options import Options, resolve_project
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.core.console.terminal import print_lines
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.preview import PulumiPreview
+lazy from talos_stacks.engine.pull_request.guard import take_request
+lazy from talos_stacks.findings import FindingsError
+lazy from talos_stacks.topology.stackfile import StackFileError
 
 _ABOUT = """Overwrite the stack files and patches with the result of merging a pull request into HEAD. A CI job runs
 this in a fresh checkout of the target branch, before a preview with credentials.

@@ -5,18 +5,18 @@ from collections.abc import Iterator
 import click
 
 from talos_stacks.cli.decorators import command, extras_options, next_step_for, selected_extras, yes_option
-from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.reports import diff_lines, section
-from talos_stacks.core.console.terminal import colorize, print_progress, print_result, warn
-from talos_stacks.engine.project_update.impact import UpdateImpact
-from talos_stacks.engine.project_update.plan import UpdatePlan, apply_update, plan_update
-from talos_stacks.engine.workspace.checks import unguarded_workflows
-from talos_stacks.engine.workspace.lasting_storage import describe_missing_buckets
-from talos_stacks.findings import plural
-from talos_stacks.project import LOCK_FILE
-from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
-from talos_stacks.project.managed_files import MERGE_FOLDER, FileChange
+lazy from talos_stacks.cli.options import Options, resolve_project
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.cli.output.reports import diff_lines, section
+lazy from talos_stacks.core.console.terminal import colorize, print_progress, print_result, warn
+lazy from talos_stacks.engine.project_update.impact import UpdateImpact
+lazy from talos_stacks.engine.project_update.plan import UpdatePlan, apply_update, plan_update
+lazy from talos_stacks.engine.workspace.checks import unguarded_workflows
+lazy from talos_stacks.engine.workspace.lasting_storage import describe_missing_buckets
+lazy from talos_stacks.findings import plural
+lazy from talos_stacks.project import LOCK_FILE
+lazy from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, decode, without_hashes
+lazy from talos_stacks.project.managed_files import MERGE_FOLDER, FileChange
 
 _ABOUT = """Update a project's own files to the installed release of talos-stacks. The command shows the diff and
 asks first. It keeps the files that you changed, and touches neither stack files nor clusters.

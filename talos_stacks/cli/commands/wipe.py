@@ -5,17 +5,17 @@ from collections.abc import Sequence
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.core.console.terminal import print_progress, print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import find_node, run_async
-from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
-from talos_stacks.engine.labs import resume_command
-from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.node.wipe import Wipe, WipePlan, plan_wipe, wipe
-from talos_stacks.lifecycle.updates.differences import Requirements
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.core.console.terminal import print_progress, print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import find_node, run_async
+lazy from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
+lazy from talos_stacks.engine.labs import resume_command
+lazy from talos_stacks.findings import join_names
+lazy from talos_stacks.lifecycle.node.task_inputs import outage_fields
+lazy from talos_stacks.lifecycle.node.wipe import Wipe, WipePlan, plan_wipe, wipe
+lazy from talos_stacks.lifecycle.updates.differences import Requirements
 
 _ABOUT = """Wipe data disks on a running node. All data on the named disks is lost, and the node reboots. The system
 disk is not touched; use `talos-stacks reset` for that.

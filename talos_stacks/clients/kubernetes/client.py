@@ -6,16 +6,14 @@ from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 import httpx
 
 from talos_stacks.clients.http_clients import JsonClient, node_client
 from talos_stacks.clients.talos.api_transport import ApiTransport
 from talos_stacks.core.secrets.masking import masked_line
-
-if TYPE_CHECKING:
-    from talos_stacks.clients.talos.pool import Addressable, ClientPool
+lazy from talos_stacks.clients.talos.pool import Addressable, ClientPool
 
 FIELD_MANAGER = "talos-stacks"
 """The field manager of every write, except for an apply that continues Talos's work under Talos's name."""

@@ -7,10 +7,11 @@ from functools import partial
 from typing import Any, Self
 
 from google.protobuf.empty_pb2 import Empty
+from google.protobuf.message import Message
 from grpclib.client import ServiceMethod
 
 from talos_stacks.clients.talos import decode, tls
-from talos_stacks.clients.talos.connection import Connection, Request, Response
+from talos_stacks.clients.talos.connection import Connection
 from talos_stacks.clients.talos.credentials import Credentials
 from talos_stacks.clients.talos.errors import INTERRUPTED, Code, RouteLostError, TalosError, WrongMachineError
 from talos_stacks.clients.talos.gen import common_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
@@ -539,10 +540,14 @@ class Client:
         self._prefers_stored_kubeconfig = text is not None
         return text
 
-    async def _query(self, method: ServiceMethod[Request, Response], request: Request, timeout: float = 0) -> Response:
+    async def _query[Request: Message, Response: Message](
+        self, method: ServiceMethod[Request, Response], request: Request, timeout: float = 0
+    ) -> Response:
         return await self._with_retries(lambda: self._connection.call(method, request, timeout or self._timeout))
 
-    async def _query_all(self, method: ServiceMethod[Request, Response], request: Request) -> list[Response]:
+    async def _query_all[Request: Message, Response: Message](
+        self, method: ServiceMethod[Request, Response], request: Request
+    ) -> list[Response]:
         async def read_stream() -> list[Response]:
             return [response async for response in self._connection.stream(method, request, self._timeout)]
 
@@ -565,7 +570,9 @@ class Client:
             raise self._connection.error(Code.INTERNAL, f"cannot decode {what}")
         return value
 
-    async def _collect(self, method: ServiceMethod[Request, common_pb2.Data], request: Request) -> bytes:
+    async def _collect[Request: Message](
+        self, method: ServiceMethod[Request, common_pb2.Data], request: Request
+    ) -> bytes:
         return b"".join(chunk.bytes for chunk in await self._query_all(method, request))
 
     async def _with_retries[T](self, call: Callable[[], Awaitable[T]], retry_on: frozenset[Code] = INTERRUPTED) -> T:

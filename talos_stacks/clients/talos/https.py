@@ -5,12 +5,11 @@ import contextlib
 import ssl
 from collections.abc import AsyncIterator, Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+lazy import httpx
 
 from talos_stacks.clients.talos import address_map, tls
-
-if TYPE_CHECKING:
-    import httpx
+lazy from talos_stacks.clients.talos.api_transport import ApiTransport, socket_error
 
 _MAX_BODY = 1 << 22  # bytes
 
@@ -52,10 +51,6 @@ async def stream(
 
     Raises TimeoutError, ssl.SSLError, OSError, or ValueError if the server does not speak valid HTTP.
     """
-    import httpx  # takes 60 ms, and a preview makes no request
-
-    from talos_stacks.clients.talos.api_transport import ApiTransport, socket_error
-
     request = httpx.Request(
         method,
         address_map.url(address, port) + path,

@@ -78,7 +78,7 @@ def describe_internal_error(error: Exception) -> str:
     while cause:
         lines += "".join(cause.stack.format()).splitlines()
         if cause := cause.__cause__ or cause.__context__:
-            lines.append(f"caused by {cause.exc_type.__name__}:")
+            lines.append(f"caused by {cause.exc_type_str}:")
     return "\n".join(lines)
 
 

@@ -10,6 +10,9 @@ from talos_stacks.engine import backend
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
 from talos_stacks.findings import did_you_mean
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE
+lazy from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 
 
 def stack_with_bmcs(stack: StackFile) -> StackFile:
@@ -31,10 +34,6 @@ def power_cycle_environment(stack: StackFile, names: Sequence[str]) -> dict[str,
     """Return the variable that confirms these nodes. Raises CliError for each name that is not a node with a BMC."""
     if not names:
         return {}
-    from talos_stacks.engine.cluster.context import load_topology  # these are slow to import, and rarely needed
-    from talos_stacks.platforms.bare_metal.servers import POWER_CYCLE
-    from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
-
     known = [
         node.name for node in load_topology(with_program_topology(stack, export_if_possible)).nodes if bmc_of(node)
     ]

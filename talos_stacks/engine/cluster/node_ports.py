@@ -14,6 +14,9 @@ from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.topology import Topology
 from talos_stacks.topology.port_forwards import forwarded_addresses
+lazy from talos_stacks.engine.backend import pulumi_stack
+lazy from talos_stacks.engine.ports.port_access import open_ports
+lazy from talos_stacks.engine.ports.port_forwards import Purpose
 
 
 def has_closed_ports(topology: Topology) -> bool:
@@ -41,10 +44,6 @@ def reaching_nodes(stack: StackFile, topology: Topology) -> Iterator[None]:
     if not has_closed_ports(topology):
         yield
         return
-    from talos_stacks.engine.backend import pulumi_stack
-    from talos_stacks.engine.ports.port_access import open_ports
-    from talos_stacks.engine.ports.port_forwards import Purpose
-
     ask_for_passphrase(stack.name, stack.folder)
     with ExitStack() as cleanup:
         try:

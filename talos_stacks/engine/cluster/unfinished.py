@@ -17,14 +17,14 @@ from talos_stacks.platforms.clients import pool_login
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import OpenRecord
 from talos_stacks.topology import Node, Topology, TopologyError, load
+lazy from talos_stacks.lifecycle.node.open_records import read_deployed_records
+lazy from talos_stacks.lifecycle.updates.catch_up import catch_up
 
 
 def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Report | None = None) -> DeployedState:
     """Return the state with what that update has done. With ``report``, wait for its nodes. Raises CliError."""
     if not deployed.begun.targets:
         return deployed
-    from talos_stacks.lifecycle.updates.catch_up import catch_up  # slow to import
-
     use_routes(topology)
     return run_async(lambda: catch_up(deployed, topology, deployed.credentials, report))
 
@@ -33,8 +33,6 @@ def find_open_records(deployed: DeployedState, topology: Topology) -> list[OpenR
     """Return the records on the Nodes. The caller opens a gateway's ports. Raises CliError."""
     if not deployed.kubeconfig:
         return []
-    from talos_stacks.lifecycle.node.open_records import read_deployed_records  # slow to import
-
     use_routes(topology)
     changed = deployed.changed
     return run_async(lambda: read_deployed_records(topology, deployed.addresses, deployed.credentials, changed))

@@ -4,7 +4,7 @@ import difflib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.secrets.masking import add_secrets
@@ -36,9 +36,9 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import Bundle, ConfigError, GenerateArgs, generate_configuration
 from talos_stacks.state.kept_settings import in_machine_zones, on_machine_platforms
 from talos_stacks.topology import Node
-
-if TYPE_CHECKING:
-    from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.machineconfig.checks import check_secret_values
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.state.kept_settings import with_kept_behavior
 
 
 def stack_file_origin(stack: StackFile, keys: Sequence[Path]) -> Origin:
@@ -85,8 +85,6 @@ class PreparedStack:
 
     def with_secrets(self, state: DeployedState) -> PreparedStack:
         """Return a copy with the real secrets. Raises CliError if one is missing or makes a config invalid."""
-        from talos_stacks.state.kept_settings import with_kept_behavior  # imports the slow checks
-
         add_secrets(state.config.values())
         if errors := tuple(_secret_errors(self.plan, state)):
             raise _stack_error(self.file, errors)
@@ -211,7 +209,5 @@ def _secret_errors(plan: Plan, state: DeployedState) -> Iterator[str]:
     }
     if not with_secrets:
         return
-    from talos_stacks.machineconfig.checks import check_secret_values  # slow, and rarely needed
-
     message = "is invalid with the real value of a secret; the reason is hidden, as it could contain the value"
     yield from dict.fromkeys(map(str, check_secret_values(plan.topology, with_secrets, message)))

@@ -41,6 +41,7 @@ from talos_stacks.state.proxmox import HostOutage, stale_vms
 from talos_stacks.state.roster import recorded_roster
 from talos_stacks.state.update_records import stored_releases
 from talos_stacks.topology import Topology
+lazy from talos_stacks.platforms.scaleway.network_users import require_unused_network
 
 _SHARED_ETCD = (
     "{evidence}, so its nodes share one etcd cluster with kubeadm nodes, which would lose quorum;"
@@ -307,8 +308,6 @@ def require_unused_foundation(stack: str, resources: StateIndex) -> None:
     guard = resources.only(tokens.GUARD)
     if guard is None:
         return
-    from talos_stacks.platforms.scaleway.network_users import require_unused_network  # slow to import
-
     keys = reveal(resources.provider_inputs(guard))
     leaving = stack if resources.only(tokens.CLUSTER) else ""
     try:

@@ -31,6 +31,8 @@ from talos_stacks.state import StateIndex
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
+lazy from talos_stacks.platforms.bare_metal.bmc import diagnose_bmcs  # needs sushy
+lazy from talos_stacks.platforms.scaleway.doctor import check_foundation
 
 _Check = Callable[[Access], Coroutine[None, None, list[Finding]]]
 _MIN_SECRET_LENGTH = 6
@@ -63,8 +65,6 @@ def check_platform(subject: CheckTarget) -> Iterator[Finding]:
 def _platform_check(stack: StackFile, topology: Topology | None) -> _Check:
     """Import the ``check`` of the platform's module on demand, because httpx is slow to import."""
     if topology is None:
-        from talos_stacks.platforms.scaleway.doctor import check_foundation
-
         foundation = read_foundation(stack)
         assert foundation is not None  # noqa: S101 - a stack file has a cluster or a foundation
         return partial(check_foundation, foundation)
@@ -178,6 +178,4 @@ def check_bmcs(subject: CheckTarget) -> Iterator[Finding]:
     except CliError as error:
         yield notice("bmc", f"not checked: {str(error).splitlines()[0]}")
         return
-    from talos_stacks.platforms.bare_metal.bmc import diagnose_bmcs  # needs sushy
-
     yield from asyncio.run(diagnose_bmcs(topology, secrets, _new_nodes(subject.prepared)))

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import grpc
 from pulumi.provider.experimental import provider as sdk
@@ -30,10 +30,16 @@ from talos_stacks.lifecycle.manifests.spec import HELD
 from talos_stacks.lifecycle.node_removal.spec import REMOVAL, ROSTER
 from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.state import urn_name, urn_type
-
-if TYPE_CHECKING:
-    from talos_stacks.engine.destroy.snapshot import DestroySnapshot
-    from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
+lazy from talos_stacks.clients.talos import Credentials, address_map
+lazy from talos_stacks.clients.talos.credentials import KubeadmCredentials
+lazy from talos_stacks.engine.destroy.plain import check_destroy
+lazy from talos_stacks.engine.destroy.resets import write_from_provider
+lazy from talos_stacks.engine.destroy.snapshot import DestroySnapshot
+lazy from talos_stacks.lifecycle.health.polling import WaitOptions
+lazy from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
+lazy from talos_stacks.lifecycle.snapshots.storage import SnapshotError
+lazy from talos_stacks.machinery.clients import certificate_expiry
+lazy from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms
 
 Properties = Mapping[str, PropertyValue]
 _SECRET_OUTPUTS = ("drift",)
@@ -150,8 +156,6 @@ class Plugin(sdk.Provider):
             raise OperationError(UNKNOWN_COMMAND)
         if not any(command.operation == "destroy" for command in commands):
             return
-        from talos_stacks.engine.destroy.plain import check_destroy  # slow to import
-
         checked = await asyncio.to_thread(check_destroy, stack_of(urn), provider_id)
         for warning in checked.warnings:
             await self._log.warn(urn, warning)
@@ -164,8 +168,6 @@ class Plugin(sdk.Provider):
 
     async def invoke(self, request: sdk.InvokeRequest) -> sdk.InvokeResponse:
         """Remember the VMs that this update will delete, to check each after its node's removal."""
-        from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms  # slow to import
-
         if request.tok != GUARD_VMS:
             raise OperationError(f"the talos-lifecycle provider has no function {request.tok}")
         vms = LeavingVms.parse(plain(request.args)["vms"])
@@ -219,8 +221,6 @@ class Plugin(sdk.Provider):
 
     async def _warn_of_expiry(self, urn: str) -> None:
         """A node that rejects the certificate seems unreachable, and a refresh leaves such a node as it is."""
-        from talos_stacks.machinery.clients import certificate_expiry  # slow to import
-
         with suppress(ValueError):  # The client reports a certificate that cannot be parsed.
             expiry = certificate_expiry(self._credentials.get("crt", ""))
             if expiry <= datetime.now(UTC):
@@ -241,9 +241,6 @@ class Plugin(sdk.Provider):
             await self._save_cluster()
         is_membership = urn_type(urn) == tokens.MEMBERSHIP
         if is_membership and CONTROL_PLANES_TO_RESET in self._reset_variables and self._reset_guard is None:
-            from talos_stacks.engine.destroy.resets import write_from_provider  # these are slow to import
-            from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
-
             self._reset_guard = ResetGuard(self._reset_variables, partial(write_from_provider, stack_of(urn)))
         async with self._open_ports() if is_membership else nullcontext():
             await resource_of(urn).delete(state, self._call(urn))
@@ -252,9 +249,6 @@ class Plugin(sdk.Provider):
 
     async def _take_snapshot(self, snapshot: DestroySnapshot, urn: str) -> None:
         """Every deletion waits for this. Pulumi deletes a machine only after its Membership, so none is gone yet."""
-        from talos_stacks.lifecycle.health.polling import WaitOptions  # these are slow to import
-        from talos_stacks.lifecycle.snapshots.storage import SnapshotError
-
         try:
             async with self._open_ports():
                 await snapshot.take(WaitOptions(report=self._call(urn).report))
@@ -276,8 +270,6 @@ class Plugin(sdk.Provider):
                     self._control_planes[entry["address"]] = None
 
     def _use_routes(self) -> None:
-        from talos_stacks.clients.talos import address_map
-
         named = json.loads(self._credentials.get(_REMOTE_ACCESS, "{}"))
         proxies = address_map.Proxies(tuple(self._control_planes), **named)
         address_map.use(json.loads(self._credentials.get(_ADDRESS_MAP, "{}")), proxies)
@@ -298,9 +290,6 @@ class Plugin(sdk.Provider):
         )
 
     def _load_credentials(self) -> Any:
-        from talos_stacks.clients.talos import Credentials
-        from talos_stacks.clients.talos.credentials import KubeadmCredentials
-
         missing = [name for name in _CREDENTIALS if name not in self._credentials]
         if missing:
             raise OperationError(f"the provider configuration is missing {', '.join(missing)}")

@@ -20,6 +20,7 @@ from talos_stacks.engine.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Lau
 from talos_stacks.engine.tools import sources
 from talos_stacks.engine.tools.build import BuildPlan, ToolError, build_program
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, FALLBACK_VARIABLE, PIN_VARIABLE, Release
+lazy from talos_stacks.engine.tools import download
 
 __all__ = ["HELM", "PULUMI", "Tool", "ToolError", "ensure_tool"]
 
@@ -131,12 +132,10 @@ def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
     """Download a tool, or else build it. ``problem`` says why the one on PATH cannot be used."""
     source, page = tool.released_with or tool, ""
     if source.release:
-        from talos_stacks.engine.tools.download import UnavailableError  # httpx is slow to import
-
         page = source.release.page(source.version)
         try:
             return _download(tool, source.release, report)
-        except UnavailableError as error:
+        except download.UnavailableError as error:
             problem = f"{problem}, its download is not possible ({error})"
             if not sources.is_fallback_allowed():
                 raise ToolError(
@@ -153,14 +152,12 @@ def _install(tool: Tool, problem: str, report: Callable[[str], None]) -> Path:
 
 def _download(tool: Tool, release: Release, report: Callable[[str], None]) -> Path:
     """Put the release with a tool into the cache, and return the tool's path. Raises UnavailableError or ToolError."""
-    from talos_stacks.engine.tools.download import DownloadPlan, UnavailableError, download
-
     source = tool.released_with or tool
     if not (host := sources.download_host()):
-        raise UnavailableError(f"{DOWNLOADS_VARIABLE} is off")
+        raise download.UnavailableError(f"{DOWNLOADS_VARIABLE} is off")
     if not (archive := release.archives(source.version).get(sources.current_platform())):
-        raise UnavailableError(f"there is none for {sources.current_platform()}")
-    plan = DownloadPlan(
+        raise download.UnavailableError(f"there is none for {sources.current_platform()}")
+    plan = download.DownloadPlan(
         release,
         source.version,
         archive,
@@ -172,7 +169,7 @@ def _download(tool: Tool, release: Release, report: Callable[[str], None]) -> Pa
         program=cache_folder() / "released" / f"{source.name}-{source.version}" / "bin" / tool.name,
         is_usable=lambda program: not version_problem(tool, program),
     )
-    download(plan, report)
+    download.download(plan, report)
     return plan.program
 
 

@@ -28,6 +28,14 @@ from talos_stacks.engine.tools.build import ToolError
 from talos_stacks.engine.tools.shims import find_language_host
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, RECEIPT, RECORD
 from talos_stacks.project import LOCK_FILE, is_project, is_simulated
+lazy from talos_stacks.engine.tools.download import (
+    UnavailableError,
+    published_checksums,
+    read_chunks,
+    record_published,
+    require_checksum,
+    save,
+)
 
 PINS_FOLDER = Path(__file__).parent
 _TIMEOUT = 15.0
@@ -63,8 +71,6 @@ class Plugin:
 
     def published_checksum(self, host: str, archive: str) -> str:
         """Download one of its archives, and return the SHA-256. Raises UnavailableError."""
-        from talos_stacks.engine.tools.download import read_chunks  # httpx is slow to import
-
         digest = hashlib.sha256()
         for chunk in read_chunks(self.url(host, archive), timeout=_TIMEOUT, limit=2**30):
             digest.update(chunk)
@@ -144,8 +150,6 @@ def record_plugins(host: str, report: Callable[[str], None]) -> None:
 
 def _install(pulumi: Path, plugin: Plugin, host: str, report: Callable[[str], None]) -> str:
     """Install a plugin, or return why it cannot be downloaded and what to do."""
-    from talos_stacks.engine.tools.download import UnavailableError, require_checksum, save  # httpx is slow to import
-
     name, pins = plugin.archives().get(sources.current_platform()), pinned_checksums()
     if name is None:
         return (
@@ -210,17 +214,15 @@ def _install_once(pulumi: Path, project: Path) -> None:
 
 def _record_all_platforms() -> None:
     """Record what another machine needs to download Pulumi and the plugins from a mirror. Raises ToolError."""
-    from talos_stacks.engine.tools import download  # httpx is slow to import
-
     host, pins = sources.download_host(), PULUMI.pinned_checksums()
     if host is None or sources.is_mirror(host) or PULUMI.release is None:
         return
     try:
         if {*PULUMI.release.archives(PULUMI.version).values()} - sources.known_checksums(pins).keys():
-            published = download.published_checksums(PULUMI.release, PULUMI.version, host, _CHECKSUMS_TIMEOUT)
-            download.record_published(published, pins, _report)
+            published = published_checksums(PULUMI.release, PULUMI.version, host, _CHECKSUMS_TIMEOUT)
+            record_published(published, pins, _report)
         record_plugins(host, _report)
-    except download.UnavailableError as error:
+    except UnavailableError as error:
         raise ToolError(f"cannot record all checksums in {RECORD}: {error}; run this command again") from None
 
 

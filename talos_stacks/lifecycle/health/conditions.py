@@ -23,6 +23,8 @@ from talos_stacks.lifecycle.health import (
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
+lazy from talos_stacks.clients.kubernetes import Client as KubernetesClient
+lazy from talos_stacks.clients.kubernetes import KubernetesError
 
 _SLICE = "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes"
 
@@ -35,10 +37,8 @@ async def is_missing_from_service(client_pool: ClientPool, machine: Addressable)
     An API server adds itself to the Service ``kubernetes`` once its /readyz passes, and removes itself when it stops.
     Source: pkg/controlplane/controller/kubernetesservice in Kubernetes.
     """
-    from talos_stacks.clients.kubernetes.client import Client, KubernetesError  # not needed in a preview
-
     try:
-        async with await Client.of_node(client_pool, machine) as api:
+        async with await KubernetesClient.of_node(client_pool, machine) as api:
             found = await api.get(_SLICE)
     except KubernetesError as error:
         if error.status == HTTPStatus.NOT_FOUND:  # with --endpoint-reconciler-type=none
@@ -297,10 +297,8 @@ def etcd_voter(peers: Sequence[Addressable]) -> Condition:
 
 async def is_api_server_failing(client_pool: ClientPool, machine: Addressable) -> bool | Unknown:
     """Return whether a control plane's API server answers that it is not ready, which makes the node unhealthy."""
-    from talos_stacks.clients.kubernetes.client import Client, KubernetesError  # not needed in a preview
-
     try:
-        async with await Client.of_node(client_pool, machine) as api:
+        async with await KubernetesClient.of_node(client_pool, machine) as api:
             return not await api.ready()
     except (TalosError, CredentialsError, KubernetesError) as error:
         return Unknown.from_error(error)
@@ -308,11 +306,9 @@ async def is_api_server_failing(client_pool: ClientPool, machine: Addressable) -
 
 async def _kubernetes_ready(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     """Query /readyz at the node's own address. If another API server answers in its place, ask that one."""
-    from talos_stacks.clients.kubernetes.client import Client, KubernetesError  # not needed in a preview
-
     hint = f"see `talosctl -n {machine.address} containers -k` and the kube-apiserver logs"
     try:
-        async with await Client.of_node(client_pool, machine) as api:
+        async with await KubernetesClient.of_node(client_pool, machine) as api:
             readiness = await api.readiness()
         is_shared = address_map.shared_api_server(str(machine.address), client_pool.ports.kubernetes)
         if readiness.ready and is_shared and await is_missing_from_service(client_pool, machine):

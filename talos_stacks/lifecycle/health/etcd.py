@@ -22,6 +22,8 @@ from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_
 from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
 from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
 from talos_stacks.lifecycle.health.unmet import Unmet
+lazy from talos_stacks.clients.kubernetes import Client as KubernetesClient
+lazy from talos_stacks.clients.kubernetes import KubernetesError, Node
 
 DATA = "/var/lib/etcd/member/snap/db"
 WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"
@@ -150,11 +152,9 @@ async def _unknown_view(client_pool: ClientPool, member: Addressable, known: Seq
 
 async def _has_kubeadm_node(client_pool: ClientPool, address: str, known: Sequence[NodeView]) -> bool:
     """Return whether a kubelet without Talos reports from this address, which this host may be unable to reach."""
-    from talos_stacks.clients.kubernetes import Client, KubernetesError, Node  # not needed in a preview
-
     for peer in (view for view in known if view.up):
         with contextlib.suppress(TalosError, KubernetesError):
-            async with await Client.of_node(client_pool, peer) as api:
+            async with await KubernetesClient.of_node(client_pool, peer) as api:
                 listed = await api.get("/api/v1/nodes")
             nodes = map(Node.of, listed.get("items") or ())
             return any(node.is_foreign and node.is_reporting and address in node.addresses for node in nodes)

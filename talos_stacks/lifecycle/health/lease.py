@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from talos_stacks.clients.kubernetes import nodes
 from talos_stacks.clients.talos import Client
 from talos_stacks.lifecycle.health import clocks
+lazy from talos_stacks.machinery import parse_configuration
 
 DEFAULT_DURATION = 40
 """The default of nodeLeaseDurationSeconds."""
@@ -35,7 +36,5 @@ def renewal_timeout(config: str) -> float:
     """Return the seconds within which a working kubelet with this machine config renews its Lease: two intervals."""
     duration = None
     if _DURATION[-1] in config:  # Few configs have the key, and the parser is slow to import and to run.
-        from talos_stacks.machinery import parse_configuration
-
         duration = parse_configuration(config, lenient=True).find(*_DURATION)
     return max(DEFAULT_DURATION, duration if isinstance(duration, int) else 0) / 2

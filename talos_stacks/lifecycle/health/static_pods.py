@@ -21,6 +21,7 @@ from talos_stacks.lifecycle.health import etcd_alarms, kubelet, propagation
 from talos_stacks.lifecycle.health.propagation import active_config, changed_since, is_pending, is_recent
 from talos_stacks.lifecycle.health.pulling import FailedPull
 from talos_stacks.lifecycle.health.unmet import Unmet
+lazy from talos_stacks.clients import kubernetes
 
 CONFIG_VERSION = "talos.dev/config-version"
 CONFIG_FILE_VERSION = "talos.dev/config-file-version"
@@ -223,8 +224,6 @@ async def _has_stale_mirrors(client_pool: ClientPool, machine: Addressable) -> b
 
 async def _list_mirror_pods(client_pool: ClientPool, machine: Addressable, node: str) -> Json | str:
     """Return the list of a Node's mirror pods, or the reason why the node's API server does not serve it."""
-    from talos_stacks.clients import kubernetes  # not needed in a preview
-
     try:
         async with await kubernetes.Client.of_node(client_pool, machine) as api:
             return await api.get(_PODS, labelSelector="tier=control-plane", fieldSelector=f"spec.nodeName={node}")

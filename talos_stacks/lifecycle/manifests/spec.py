@@ -8,6 +8,7 @@ from typing import Any
 
 from talos_stacks.lifecycle.inputs import UNKNOWN, ResourceInputs, check_inputs, wire, wire_seconds
 from talos_stacks.lifecycle.node.spec import CONTROL_PLANES, NodeRef
+lazy from talos_stacks.clients.talos.machine_config import digest
 
 ADDED, CHANGED, REMOVED = "added", "changed", "removed"
 # Descriptions in the ``drift`` output, of an object and of a node.
@@ -133,8 +134,6 @@ def _is_same(name: str, old: str, new: str) -> bool:
     """One release can hide a text that another one has stored."""
     if old == new:
         return True
-    from talos_stacks.clients.talos.machine_config import digest  # slow to import
-
     return digest((name, str(old))) == new or digest((name, str(new))) == old
 
 

@@ -3,14 +3,11 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from types import NoneType
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import Any, ClassVar
 
 from talos_stacks.lifecycle.inputs import NOT_STORED, ResourceInputs, WireFormat, wire, wire_seconds
 from talos_stacks.lifecycle.workload.spec import HealthChecks
-
-if TYPE_CHECKING:
-    from talos_stacks.clients.talos.pool import Addressable as Node  # slow to import, and a preview does not need it
-
+lazy from talos_stacks.clients.talos.pool import Addressable as Node
 
 HOLD = "hold"
 """The input with which a node has no diff, whatever a refresh has found."""

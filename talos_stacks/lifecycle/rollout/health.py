@@ -5,7 +5,6 @@ import contextlib
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING
 
 from talos_stacks.clients.talos import Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.pool import ClientPool
@@ -47,9 +46,8 @@ from talos_stacks.lifecycle.node.spec import with_moved
 from talos_stacks.lifecycle.node.task_inputs import health_checks_of
 from talos_stacks.lifecycle.rollout.plan import describe_choices
 from talos_stacks.topology import KubeadmNode, MachineType, Node, Topology
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.node.node_gates import NodeGates
+lazy from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
+lazy from talos_stacks.lifecycle.node.node_gates import NodeGates
 
 GetCredentials = Callable[[], Awaitable[Credentials]]
 """Returns the os:admin credentials, once Pulumi has resolved them."""
@@ -101,8 +99,6 @@ class HealthProbe:
 
     async def gates(self) -> NodeGates:
         """Return the gates of this rollout."""
-        from talos_stacks.lifecycle.node.node_gates import NodeGates  # not needed in a preview
-
         credentials = await self._credentials()
         if self._gates is None:
             excused = (*self._held, *(node.name for node in self._topology.retiring))
@@ -144,8 +140,6 @@ class HealthProbe:
 
     async def has_ready_node(self, nodes: Sequence[Node]) -> bool:
         """Return whether Kubernetes reports any of the machines as ready. If it does not answer, warn."""
-        from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node  # not needed in a preview
-
         credentials = await self._credentials()
         for node in nodes:
             answer = await retry_unknown(partial(has_ready_node, node, self._members, credentials), self._wait_options)

@@ -4,16 +4,15 @@ import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
 from talos_stacks.findings import join_names, plural
 from talos_stacks.machinery.go_formats import parse_go_duration
 from talos_stacks.state.differences import Group
+lazy from talos_stacks.topology import Node, Topology
 
-if TYPE_CHECKING:
-    from talos_stacks.topology import Node, Topology  # slow to import, and the provider does not need it
 STOP_AFTER = "TALOS_STACKS_STOP_AFTER"
 """The user's variable, with a duration."""
 

@@ -6,7 +6,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core import progress
@@ -15,9 +15,7 @@ from talos_stacks.lifecycle.health.polling import all_of
 from talos_stacks.lifecycle.rollout.health import HEAD_START, HealthProbe, HealthSurvey
 from talos_stacks.lifecycle.rollout.order import RolloutOrder, TimeLimitReached
 from talos_stacks.topology import Node, Topology
-
-if TYPE_CHECKING:
-    from talos_stacks.lifecycle.rollout.soak import Soak  # slow to import, and most stacks have none
+lazy from talos_stacks.lifecycle.rollout.soak import Soak
 
 
 @dataclass(frozen=True)

@@ -6,8 +6,11 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 from urllib.parse import urlsplit
+
+lazy import obstore
+lazy from obstore.store import S3Store
 
 from talos_stacks.clients.object_store import (
     UPLOAD_CONCURRENCY,
@@ -20,9 +23,6 @@ from talos_stacks.clients.object_store import (
 from talos_stacks.core.environment import job_variable
 from talos_stacks.core.files import PRIVATE, ignore_folder, replacing
 from talos_stacks.project.git_ignore import keep_out_of_git
-
-if TYPE_CHECKING:
-    from obstore.store import S3Store
 
 
 class SnapshotError(Exception):
@@ -166,8 +166,6 @@ class SnapshotStorage:
 
     def _bucket(self, url: str, options: dict[str, Any]) -> tuple[S3Store, str]:
         """Return the bucket of a URL and the key within it."""
-        from obstore.store import S3Store
-
         parts = urlsplit(url)
         location: dict[str, Any] = {"endpoint": self.endpoint, "region": self.region}
         with _translate_errors(url, "use"):
@@ -177,8 +175,6 @@ class SnapshotStorage:
 
 
 def _obstore() -> Any:
-    import obstore  # takes 0.1 s, and only S3 storage needs it
-
     return obstore
 
 

@@ -19,6 +19,7 @@ from talos_stacks.lifecycle.workload.copy_record import CopyRecord, Counts
 from talos_stacks.lifecycle.workload.longhorn import REPAIR_SECONDS
 from talos_stacks.lifecycle.workload.presets import CheckError, Health, Healths
 from talos_stacks.lifecycle.workload.spec import GUIDE, SKIP, Check
+lazy from talos_stacks.lifecycle.workload.expressions import Expressions
 
 NO_MATCH_SECONDS = 30.0
 """How long a check may select nothing before that is final. A controller may be recreating its pods."""
@@ -109,8 +110,6 @@ class _CheckProbe:
         self._is_unproven = False
         self._expressions = None
         if not preset:
-            from talos_stacks.lifecycle.workload.expressions import Expressions  # loads the CEL library
-
             self._expressions = Expressions(check)
 
     async def poll(self, client: Client, recorded: Counts) -> Unmet | None:

@@ -7,6 +7,8 @@ import operator
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+lazy import re2
+
 from talos_stacks.core.limits import SELECTOR_STEPS
 from talos_stacks.machinery.cel.parser import CelError, Expr, parse_selector
 from talos_stacks.machinery.go_formats import matches_glob
@@ -107,8 +109,6 @@ def _arithmetic(compute: Callable[[int, int], int]) -> Callable[[object, object]
 
 def _matches(text: object, pattern: object) -> bool | None:
     """Search with RE2, which has Go's syntax and runs in linear time."""
-    import re2  # few selectors need it
-
     if not (isinstance(text, str) and isinstance(pattern, str)):
         return None
     options = re2.Options()

@@ -10,6 +10,7 @@ from talos_stacks.core import limits
 from talos_stacks.findings import Finding, FindingsError, did_you_mean
 from talos_stacks.migration.kubeadm.objects import Object, read_texts
 from talos_stacks.topology import Topology
+lazy from talos_stacks.migration.kubeadm.preflight import CHECKS
 
 _HINT = "see docs/reference/cli-migrate.md#talos-stacks-kubeadm-preflight for how to collect evidence"
 
@@ -39,8 +40,6 @@ def preflight_errors(topology: Topology, folder: Path) -> Iterator[Finding]:
     """Yield the blocking findings that follow from the stack file and the files it names, relative to ``folder``."""
     if topology.kubeadm is None:
         return
-    from talos_stacks.migration.kubeadm.preflight import CHECKS
-
     for index, waiver in enumerate(topology.kubeadm.waivers):
         if waiver.check not in CHECKS:
             hint = f"use an id from `talos-stacks kubeadm preflight --list`{did_you_mean(waiver.check, CHECKS)}"

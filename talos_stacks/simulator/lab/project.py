@@ -39,6 +39,7 @@ from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.stackfile.layers import has_extends
 from talos_stacks.topology.stackfile.syntax import is_encrypted, short_key
+lazy from talos_stacks.simulator.lab.secret_formats import formatted_secrets
 
 _SECRET_FORMATS = {
     "proxmoxApiToken": "lab@pve!talos={uuid}",
@@ -261,8 +262,6 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
         for name in _SECRET_CALL.findall(text):
             names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
     if names.keys() - {*platform_secrets, *stack.passphrases, *_SECRET_FORMATS}:
-        from talos_stacks.simulator.lab.secret_formats import formatted_secrets  # renders the patches, which is slow
-
         for name, value in formatted_secrets(stack.cluster, root / "patches", stack=stack.name).items():
             names[name] = _SECRET_FORMATS.get(name) or value.replace("{", "{{").replace("}", "}}")
     return names

@@ -32,6 +32,7 @@ from talos_stacks.simulator.settings import is_enabled, storage_systems
 from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
 from talos_stacks.topology.disks import Disk as StackDisk
 from talos_stacks.topology.node_ranges import mapping
+lazy from talos_stacks.simulator.cloud import redfish
 
 _MAX_REQUEST_SIZE = 1 << 20
 """The size limit of a request, in bytes."""
@@ -151,8 +152,6 @@ class Simulator:
 
     async def start_bmcs(self) -> dict[str, str]:
         """Start the Redfish emulator, unless it runs, and return how to access it."""
-        from talos_stacks.simulator.cloud import redfish
-
         self._bmcs = self._bmcs or redfish.serve(self.run, self.simulation)
         return self._bmcs
 

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Unpack
+from typing import Any, Unpack
 from urllib.parse import urlsplit
 
 from talos_stacks.core.process import tune_garbage_collector
@@ -24,10 +24,19 @@ from talos_stacks.simulator.journal import Details, JournalEvent
 from talos_stacks.simulator.networking import external_network, namespace
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile, read
-
-if TYPE_CHECKING:
-    from talos_stacks.simulator.image_factory.images import Registry
-    from talos_stacks.simulator.lab.server import Simulator
+lazy from talos_stacks.simulator.cloud import objectstorage, proxmox, scaleway
+lazy from talos_stacks.simulator.cloud.openstack import api
+lazy from talos_stacks.simulator.image_factory.factory import Factory, serve
+lazy from talos_stacks.simulator.image_factory.images import Registry
+lazy from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
+lazy from talos_stacks.simulator.kubeadm.description import lacks_encryption_keys, read_cluster_spec
+lazy from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment
+lazy from talos_stacks.simulator.lab.defects import recording_defects
+lazy from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
+lazy from talos_stacks.simulator.lab.server import Simulator, listen
+lazy from talos_stacks.simulator.machine.pki import issue_server_certificate
+lazy from talos_stacks.simulator.networking.loadbalancer import start_load_balancer
+lazy from talos_stacks.simulator.tools.kubernetes import version_in
 
 
 def _hosts_file(*stacks: StackFile) -> str:
@@ -53,8 +62,6 @@ def _isolate(run: Run, *stacks: StackFile) -> None:
 
 def _issue_certificate(run: Run, *stacks: StackFile) -> Path:
     """Issue one certificate for all simulated HTTPS services, and return its file, which includes the key."""
-    from talos_stacks.simulator.machine.pki import issue_server_certificate
-
     services = (urlsplit(url).hostname for stack in stacks for url in (stack.factory, stack.cloud_api))
     hosts = dict.fromkeys((*services, *(stack.object_storage for stack in stacks), SCALEWAY_HOST, "127.0.0.1"))
     return issue_server_certificate(run.folder, *filter(None, hosts))[1]
@@ -64,8 +71,6 @@ def _start_factories(
     stacks: Sequence[StackFile], record: Any, registry: Registry, certificate: Path, isolated: bool
 ) -> str | None:
     """Serve the stacks' Image Factory URLs and return the last. Return None if a hostname cannot be redirected."""
-    from talos_stacks.simulator.image_factory.factory import Factory, serve
-
     listeners: dict[tuple[str, int], Path | None] = {}
     is_complete = True
     for stack in stacks:
@@ -84,11 +89,6 @@ def _start_factories(
 
 async def _start_kubeadm_cluster(simulator: Simulator, stack: StackFile, settings: dict[str, Any]) -> None:
     """Start the kubeadm cluster that the stack migrates from. It must exist before the Talos machines."""
-    from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
-    from talos_stacks.simulator.kubeadm.description import lacks_encryption_keys, read_cluster_spec
-    from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment
-    from talos_stacks.simulator.tools.kubernetes import version_in
-
     spec = read_cluster_spec(stack, version_in(Path(settings["kubernetes"])), settings["kubeadm"])
     simulator.simulation.encrypts_at_rest = not lacks_encryption_keys(stack, settings["kubeadm"])
     vip = "" if stack.load_balancers else next(iter(stack.vips), "")
@@ -104,13 +104,6 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
 
     ``upcoming`` is the version of the stack that a rehearsal applies next. Its services and disks exist from the start.
     """
-    from talos_stacks.simulator.cloud import scaleway
-    from talos_stacks.simulator.cloud.objectstorage import serve
-    from talos_stacks.simulator.lab.defects import recording_defects
-    from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
-    from talos_stacks.simulator.lab.server import Simulator, listen
-    from talos_stacks.simulator.networking.loadbalancer import start_load_balancer
-
     kubernetes = Path(settings["kubernetes"]) if settings["kubernetes"] else None
     simulator = Simulator(run, Path(settings["etcd"]), Path(settings["etcdutl"]), kubernetes, float(settings["speed"]))
     simulator.simulation.is_isolated = bool(settings["sealed"])
@@ -130,7 +123,7 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         )
         simulator.registry.complete = simulator.factory is not None
         if settings["object_storage"]:
-            storage = await serve(run, stack, Path(settings["object_storage"]), certificate)
+            storage = await objectstorage.serve(run, stack, Path(settings["object_storage"]), certificate)
         if "outside" in settings and stack.platform == "scaleway":
             await scaleway.serve(run, stack, settings["outside"], simulator.simulation, upcoming)
         balancer = await start_load_balancer(stack, simulator.is_ready, upcoming)
@@ -139,13 +132,9 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         if stack.kubeadm:
             await _start_kubeadm_cluster(simulator, stack, settings)
         if stack.identity_service and (stack.kubeadm or settings["sealed"]):
-            from talos_stacks.simulator.cloud.openstack import api
-
             outside = (settings["outside"], simulator.journal) if "outside" in settings else None
             await api.serve(run, stack, simulator.kubeadm, partial(simulator.power, state="off"), outside)
         if stack.platform == "proxmox":
-            from talos_stacks.simulator.cloud import proxmox
-
             await proxmox.serve(run, stack, upcoming)
         for hardware in stack.hardware(upcoming):
             await simulator.add_bare_metal(hardware)

@@ -45,6 +45,7 @@ from talos_stacks.simulator.rehearsal.update import deploy, first_defect, simula
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import StackError, StackFile, read
 from talos_stacks.state.erasures import Descriptions
+lazy from talos_stacks.simulator.machine.invariants import QUORUM
 
 _SETTLE_TIMEOUT = 30.0  # seconds
 _EDITED = "The stack's files were edited during the rehearsal, so the update may have used either version."
@@ -281,8 +282,6 @@ def _check_invariants(result: UpdateResult, entries: list[journal.Entry], stack:
 
 def _is_accepted(violation: journal.Entry, stack: StackFile) -> bool:
     """Return whether etcd lost its quorum with two members, and the stack accepts that."""
-    from talos_stacks.simulator.machine.invariants import QUORUM  # slow to import
-
     accepts_loss = bool(get(stack.cluster, "rollout", "acceptQuorumLoss"))
     return accepts_loss and violation["invariant"] == QUORUM and len(violation["voting"]) == 2
 

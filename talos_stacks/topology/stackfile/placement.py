@@ -16,6 +16,7 @@ from talos_stacks.topology.introspection import EXTENDS, KeyTree, key_tree
 from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.syntax import KEYS, PARTS, Reader, short_key
+lazy from talos_stacks.topology.platforms.scaleway.foundation import FoundationRoot
 
 _KEY = re.compile(r" *(?:- +)*[\w\"'][^#]*?:(?: |$)| *- ")
 _MAX_CHILDREN = 24
@@ -79,8 +80,6 @@ def _trees(parts: Mapping[str, Any]) -> Iterator[tuple[Path, KeyTree, Any]]:
     if "cluster" in parts:
         yield (), cluster_keys(parts["cluster"]), parts["cluster"]
     if "foundation" in parts:
-        from talos_stacks.topology.platforms.scaleway.foundation import FoundationRoot  # slow to import
-
         yield ("foundation",), key_tree(FoundationRoot).keys["foundation"], parts["foundation"]
 
 

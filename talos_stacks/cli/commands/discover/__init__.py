@@ -1,18 +1,20 @@
 """`talos-stacks discover`: read the hardware of booted machines, and write their nodes into the stack file."""
 
-import json
 import os
 import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any
+lazy import json
+lazy from pathlib import Path
 
 import click
 
-from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, format_machines, plain
-from talos_stacks.cli.commands.discover.nodes import (
+from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
+from talos_stacks.cli.options import Options, selected_stack, selected_stack_ref
+lazy from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, format_machines, plain
+lazy from talos_stacks.cli.commands.discover.nodes import (
     complete,
     names_by_address,
     nodes_by_address,
@@ -20,25 +22,23 @@ from talos_stacks.cli.commands.discover.nodes import (
     records_by_node,
     without_other_machines,
 )
-from talos_stacks.cli.commands.discover.scan import Scan, boot_new_servers, parse_targets, scan
-from talos_stacks.cli.commands.discover.settings import ask_for_disk
-from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.options import Options, selected_stack, selected_stack_ref
-from talos_stacks.clients.talos import Credentials
-from talos_stacks.core.console.terminal import print_progress, print_result, print_verbatim, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.core.macos_hints import with_local_network_hint
-from talos_stacks.engine import labs, stack_state
-from talos_stacks.engine.cluster import running_configs
-from talos_stacks.engine.stack_file import StackFile, read
-from talos_stacks.engine.workspace.editing import save_cluster
-from talos_stacks.findings import join_names
-from talos_stacks.migration.yaml_writer import Blank
-from talos_stacks.project.inventory import file_name
-from talos_stacks.project.write_files import write_inventory
-from talos_stacks.topology import TopologyError, load
-from talos_stacks.topology.node_ranges import mapping
-from talos_stacks.topology.role import ROLES
+lazy from talos_stacks.cli.commands.discover.scan import Scan, boot_new_servers, parse_targets, scan
+lazy from talos_stacks.cli.commands.discover.settings import ask_for_disk
+lazy from talos_stacks.clients.talos import Credentials
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, print_verbatim, warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.core.macos_hints import with_local_network_hint
+lazy from talos_stacks.engine import labs, stack_state
+lazy from talos_stacks.engine.cluster import running_configs
+lazy from talos_stacks.engine.stack_file import StackFile, read
+lazy from talos_stacks.engine.workspace.editing import save_cluster
+lazy from talos_stacks.findings import join_names
+lazy from talos_stacks.migration.yaml_writer import Blank
+lazy from talos_stacks.project.inventory import file_name
+lazy from talos_stacks.project.write_files import write_inventory
+lazy from talos_stacks.topology import TopologyError, load
+lazy from talos_stacks.topology.node_ranges import mapping
+lazy from talos_stacks.topology.role import ROLES
 
 _ABOUT = """Show the hardware of booted Talos machines, and with --write, add them to the stack file. Only the given
 addresses and subnets are contacted. No machine is changed, except that --boot powers servers on.

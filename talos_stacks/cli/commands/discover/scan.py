@@ -23,6 +23,7 @@ from talos_stacks.topology import Topology, TopologyError
 from talos_stacks.topology.loader import load_for_boot
 from talos_stacks.topology.node_ranges import expand_nodes, mapping
 from talos_stacks.topology.platforms import platform_secrets
+lazy from talos_stacks.lifecycle.servers import ServerControl, boot_together  # needs sushy
 
 MAX_SUBNET_SIZE = 4096
 
@@ -82,8 +83,6 @@ def _undiscovered(cluster: Mapping[str, Any]) -> set[str]:
 
 
 async def _boot(topology: Topology, names: Collection[str], secrets: Mapping[str, str]) -> str:
-    from talos_stacks.lifecycle.servers import ServerControl, boot_together  # needs sushy
-
     options = WaitOptions(timeout=topology.rollout.timeout, report=print_progress)
     nodes = (node for node in topology.nodes if node.name in names)
     return await boot_together({ServerControl(topology, node, secrets, None, options): True for node in nodes})

@@ -2,29 +2,29 @@
 
 import os
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
-from pathlib import Path
 from typing import BinaryIO
+lazy from dataclasses import replace
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
-from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.core.console.terminal import print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import backend, stack_state
-from talos_stacks.engine.cluster.context import load_topology, run_async
-from talos_stacks.engine.destroy.snapshot import read_kept_secrets
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
-from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
-from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
-from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotStorage
-from talos_stacks.migration.secrets_source import secrets_source
-from talos_stacks.project.git_ignore import keep_out_of_git
-from talos_stacks.topology import Topology
-from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
+lazy from talos_stacks.cli.options import Options, selected_stack
+lazy from talos_stacks.core.console.terminal import print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import backend, stack_state
+lazy from talos_stacks.engine.cluster.context import load_topology, run_async
+lazy from talos_stacks.engine.destroy.snapshot import read_kept_secrets
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
+lazy from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
+lazy from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+lazy from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
+lazy from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotStorage
+lazy from talos_stacks.migration.secrets_source import secrets_source
+lazy from talos_stacks.project.git_ignore import keep_out_of_git
+lazy from talos_stacks.topology import Topology
+lazy from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 _ABOUT = """Fetch a snapshot, decrypt it with the stack's own key, verify its hash, and write it to a new file
 that only you can read. The file contains every Secret of the cluster, so delete it when you are done.

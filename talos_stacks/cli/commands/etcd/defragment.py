@@ -2,18 +2,18 @@
 
 import click
 
-from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.core.console.terminal import print_progress, print_result, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.outages import CommandLock
-from talos_stacks.lifecycle.health import etcd_maintenance
-from talos_stacks.lifecycle.health.etcd_alarms import NOSPACE
-from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
-from talos_stacks.lifecycle.health.members import NodeView
-from talos_stacks.lifecycle.health.polling import label
+lazy from talos_stacks.cli.commands.etcd.disarm import clear_alarms, report_with_alarms
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
+lazy from talos_stacks.engine.cluster.outages import CommandLock
+lazy from talos_stacks.lifecycle.health import etcd_maintenance
+lazy from talos_stacks.lifecycle.health.etcd_alarms import NOSPACE
+lazy from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+lazy from talos_stacks.lifecycle.health.members import NodeView
+lazy from talos_stacks.lifecycle.health.polling import label
 
 _ABOUT = """Reclaim the free space in etcd's database. The members are defragmented one at a time, the leader last,
 and each serves no requests meanwhile.

@@ -1,16 +1,16 @@
 """`talos-stacks etcd disarm`: clear the alarms with which etcd rejects writes."""
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.core.console.terminal import print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.lifecycle.health import etcd_maintenance
-from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, NOSPACE
-from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
-from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.clients.talos.pool import has_talos
+lazy from talos_stacks.core.console.terminal import print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
+lazy from talos_stacks.lifecycle.health import etcd_maintenance
+lazy from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, NOSPACE
+lazy from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+lazy from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
 
 _ABOUT = """Clear all etcd alarms. Use this after you have raised the quota of a database with a NOSPACE alarm.
 

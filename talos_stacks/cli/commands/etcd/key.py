@@ -3,14 +3,14 @@
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
-from talos_stacks.cli.options import Options, deployed_stack, selected_stack_ref
-from talos_stacks.core.console.terminal import print_progress, print_result
-from talos_stacks.engine import backend, labs
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.workspace.editing import set_cluster_value
-from talos_stacks.lifecycle.snapshots import settings
-from talos_stacks.project import is_simulated
 from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
+lazy from talos_stacks.cli.options import Options, deployed_stack, selected_stack_ref
+lazy from talos_stacks.core.console.terminal import print_progress, print_result
+lazy from talos_stacks.engine import backend, labs
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.workspace.editing import set_cluster_value
+lazy from talos_stacks.lifecycle.snapshots import settings
+lazy from talos_stacks.project import is_simulated
 
 _ABOUT = f"""Create a further age key for a stack's snapshots, and print its public half, the recipient. Unlike the
 key that every stack derives from its machine secrets, this one works without the Pulumi state.

@@ -3,20 +3,20 @@
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.core.console.terminal import print_progress, print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import find_node, run_async
-from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
-from talos_stacks.engine.cluster.snapshots import back_up_before
-from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.polling import label
-from talos_stacks.lifecycle.node.losses import read_kept_mounts
-from talos_stacks.lifecycle.node.rejoin import rejoin
-from talos_stacks.lifecycle.node.spec import Outage
-from talos_stacks.lifecycle.node.task_inputs import outage_fields
-from talos_stacks.lifecycle.updates.differences import Requirements
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.core.console.terminal import print_progress, print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import find_node, run_async
+lazy from talos_stacks.engine.cluster.outages import CommandLock, find_open_work, loss_lines, warn_about_erased_disks
+lazy from talos_stacks.engine.cluster.snapshots import back_up_before
+lazy from talos_stacks.findings import join_names
+lazy from talos_stacks.lifecycle.health.polling import label
+lazy from talos_stacks.lifecycle.node.losses import read_kept_mounts
+lazy from talos_stacks.lifecycle.node.rejoin import rejoin
+lazy from talos_stacks.lifecycle.node.spec import Outage
+lazy from talos_stacks.lifecycle.node.task_inputs import outage_fields
+lazy from talos_stacks.lifecycle.updates.differences import Requirements
 
 _ABOUT = """Erase /var on one control plane, including its local volumes, and let it join etcd again with a copy of
 the other members' data. This repairs a member that is corrupt, cannot start, stays a learner or was removed.

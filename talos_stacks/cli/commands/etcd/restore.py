@@ -10,34 +10,34 @@ import click
 from talos_stacks.cli.commands.etcd.decrypt import identity_option, read_identity
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.options import Options, load_context
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.clients.talos.pool import Addressable
-from talos_stacks.core.console.terminal import print_progress, print_result, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.outages import CommandLock, warn_about_erased_disks
 from talos_stacks.engine.cluster.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
-from talos_stacks.engine.cluster.snapshots import own_keys
-from talos_stacks.engine.configs.rendered_configs import prepare
-from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
-from talos_stacks.lifecycle.health.polling import all_of, label
-from talos_stacks.lifecycle.health.untested import reject_untested
-from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
-from talos_stacks.lifecycle.node.losses import read_kept_mounts
-from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.snapshots import restore
-from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
-from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from talos_stacks.lifecycle.snapshots.proof import RunningEtcd, finish_restore
-from talos_stacks.lifecycle.snapshots.restore import reconcile_nodes
-from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
-from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
-from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
-from talos_stacks.project.inventory import InventoryError
-from talos_stacks.state.resource import ETCD
-from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.clients.talos import NotReady
+lazy from talos_stacks.clients.talos.pool import Addressable
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
+lazy from talos_stacks.engine.cluster.outages import CommandLock, warn_about_erased_disks
+lazy from talos_stacks.engine.cluster.snapshots import own_keys
+lazy from talos_stacks.engine.configs.rendered_configs import prepare
+lazy from talos_stacks.findings import join_names
+lazy from talos_stacks.lifecycle.health.etcd import EtcdDataObservation, EtcdDataState
+lazy from talos_stacks.lifecycle.health.polling import all_of, label
+lazy from talos_stacks.lifecycle.health.untested import reject_untested
+lazy from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
+lazy from talos_stacks.lifecycle.node.losses import read_kept_mounts
+lazy from talos_stacks.lifecycle.node.spec import NodeRef
+lazy from talos_stacks.lifecycle.snapshots import restore
+lazy from talos_stacks.lifecycle.snapshots.content import SnapshotVerifier
+lazy from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+lazy from talos_stacks.lifecycle.snapshots.proof import RunningEtcd, finish_restore
+lazy from talos_stacks.lifecycle.snapshots.restore import reconcile_nodes
+lazy from talos_stacks.lifecycle.snapshots.revision import StampedSnapshot, revisions_after, with_new_revision
+lazy from talos_stacks.lifecycle.snapshots.settings import OwnKeys, storage_for
+lazy from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
+lazy from talos_stacks.project.inventory import InventoryError
+lazy from talos_stacks.state.resource import ETCD
+lazy from talos_stacks.topology import Node, Topology
 
 _ABOUT = """Erase /var on the control plane nodes, including their local volumes, and replace all etcd data with a
 snapshot. Everything written to Kubernetes since the snapshot is lost.

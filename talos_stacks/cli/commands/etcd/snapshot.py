@@ -1,26 +1,26 @@
 """`talos-stacks etcd snapshot`: save an encrypted etcd snapshot to a directory or a bucket."""
 
 from functools import partial
-from pathlib import Path
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.clients.talos.pool import has_talos
-from talos_stacks.core.console.terminal import print_json, print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import find_node, run_async
-from talos_stacks.engine.cluster.snapshots import snapshot_target
-from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot
-from talos_stacks.lifecycle.snapshots.settings import check_recipients
-from talos_stacks.lifecycle.snapshots.storage import (
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.clients.talos.pool import has_talos
+lazy from talos_stacks.core.console.terminal import print_json, print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import find_node, run_async
+lazy from talos_stacks.engine.cluster.snapshots import snapshot_target
+lazy from talos_stacks.lifecycle.snapshots.create import StoredSnapshot, copy_database, take_snapshot
+lazy from talos_stacks.lifecycle.snapshots.settings import check_recipients
+lazy from talos_stacks.lifecycle.snapshots.storage import (
     NoHealthyVoterError,
     SnapshotStorage,
     UnreachableError,
     snapshot_name,
 )
-from talos_stacks.lifecycle.updates.differences import Requirements
+lazy from talos_stacks.lifecycle.updates.differences import Requirements
 
 _ABOUT = """Save an encrypted snapshot of etcd in the place that `backup.to` names, or else in backups/STACK. It is
 encrypted with age, to the stack's own key and to `backup.recipients`.

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from typing import Any
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.core.console.terminal import colorize, format_table, print_json, print_lines, print_result
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.total_loss import describe_total_loss
-from talos_stacks.lifecycle.health import etcd_maintenance
-from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
-from talos_stacks.lifecycle.health.polling import COMMAND_PROBE
-from talos_stacks.lifecycle.updates.differences import READ_ONLY
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.core.console.terminal import colorize, format_table, print_json, print_lines, print_result
+lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
+lazy from talos_stacks.engine.cluster.total_loss import describe_total_loss
+lazy from talos_stacks.lifecycle.health import etcd_maintenance
+lazy from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
+lazy from talos_stacks.lifecycle.health.polling import COMMAND_PROBE
+lazy from talos_stacks.lifecycle.updates.differences import READ_ONLY
 
 _ABOUT = """Show each etcd member's role, database size and usage, raft position, version and alarms, followed by
 any problems. If a database is much larger than its used size, run `talos-stacks etcd defragment`.

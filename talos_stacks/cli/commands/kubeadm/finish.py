@@ -2,27 +2,27 @@
 
 import sys
 from collections.abc import Sequence
-from pathlib import Path
+lazy from pathlib import Path
 
 import click
 
-from talos_stacks.cli.commands.preview.changes import run_preview
-from talos_stacks.cli.commands.rotate_ca import rotate
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
-from talos_stacks.cli.options import Options, load_context
-from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.kubeadm_cleanup import (
+lazy from talos_stacks.cli.commands.preview.changes import run_preview
+lazy from talos_stacks.cli.commands.rotate_ca import rotate
+lazy from talos_stacks.cli.options import Options, load_context
+lazy from talos_stacks.core.console.terminal import colorize, print_json, print_progress, print_result, stdout_to_stderr
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
+lazy from talos_stacks.engine.cluster.kubeadm_cleanup import (
     MigrationProgress,
     RemainingStep,
     clean_up,
     inspect_migration,
     remaining_steps,
 )
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
-from talos_stacks.state.resource import TOKEN
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.lifecycle.updates.differences import Aspect, Requirements
+lazy from talos_stacks.state.resource import TOKEN
 
 _EXIT_FINDINGS = 2
 _ABOUT = """With --yes, delete kubeadm's unused objects and replace its bootstrap token, once all nodes run Talos.

@@ -1,28 +1,28 @@
 """`talos-stacks kubeadm import`: turn a kubeadm cluster's PKI into a stack's machine secrets."""
 
-import getpass
 import sys
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path
+lazy import getpass
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
-from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.core import limits
-from talos_stacks.core.console import terminal_clock
-from talos_stacks.core.console.terminal import print_progress, print_result, warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import backend
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
-from talos_stacks.machinery.importing import SecretsImportError, describe_ca
-from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki, pack
-from talos_stacks.migration.kubeadm_inputs import read_pki_archive, read_pki_folder
-from talos_stacks.project.texts import read_input
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
+lazy from talos_stacks.cli.options import Options, selected_stack
+lazy from talos_stacks.core import limits
+lazy from talos_stacks.core.console import terminal_clock
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import backend
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.machinery import Bundle, ConfigError, read_secrets_yaml
+lazy from talos_stacks.machinery.importing import SecretsImportError, describe_ca
+lazy from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
+lazy from talos_stacks.migration.kubeadm_inputs import read_pki_archive, read_pki_folder
+lazy from talos_stacks.project.texts import read_input
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and store them encrypted in the stack file as the secret
 {MACHINE_SECRETS_KEY}. No key is printed.

@@ -1,19 +1,20 @@
 """`talos-stacks kubeadm preflight`: check whether a kubeadm cluster is ready to migrate."""
 
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
-from pathlib import Path
 from typing import Any
+lazy from datetime import UTC, datetime
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, shared_options
 from talos_stacks.cli.decorators import PATH, command, output_option
-from talos_stacks.cli.output.reports import counted, finding_json, print_checks
-from talos_stacks.core.console.terminal import colorize, print_json, print_lines, print_progress
-from talos_stacks.core.errors import CliError
 from talos_stacks.findings import Severity
-from talos_stacks.migration.kubeadm.preflight import (
+from talos_stacks.migration.kubeadm_inputs import STDIN, collect_from_cluster, read_objects
+lazy from talos_stacks.cli.output.reports import counted, finding_json, print_checks
+lazy from talos_stacks.core.console.terminal import colorize, print_json, print_lines, print_progress
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.migration.kubeadm.preflight import (
     CHECKS,
     TOKEN_FILE,
     MigrationTarget,
@@ -23,9 +24,8 @@ from talos_stacks.migration.kubeadm.preflight import (
     read_token,
     remediation_files,
 )
-from talos_stacks.migration.kubeadm_inputs import STDIN, collect_from_cluster, read_objects
-from talos_stacks.project.texts import read_input
-from talos_stacks.project.write_files import write_all
+lazy from talos_stacks.project.texts import read_input
+lazy from talos_stacks.project.write_files import write_all
 
 _EXIT_FINDINGS = 2
 _EVIDENCE = r"""

@@ -1,21 +1,21 @@
 """`talos-stacks kubeadm transcribe`: convert a kubeadm cluster's configuration to a stack file and patches."""
 
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, shared_options
 from talos_stacks.cli.decorators import PATH, command, new_stack_option, output_option
-from talos_stacks.cli.output.reports import counted, finding_json, location_json, print_written
-from talos_stacks.core.console.terminal import print_json, print_lines
-from talos_stacks.engine.workspace.editing import write_stack_files
-from talos_stacks.migration.kubeadm import addons
-from talos_stacks.migration.kubeadm.conversion_report import ReportLine
-from talos_stacks.migration.kubeadm.convert import LISTS, Conversion, convert
-from talos_stacks.migration.kubeadm_inputs import from_cluster, read_objects
 from talos_stacks.topology.platforms import PLATFORMS
+lazy from talos_stacks.cli.output.reports import counted, finding_json, location_json, print_written
+lazy from talos_stacks.core.console.terminal import print_json, print_lines
+lazy from talos_stacks.engine.workspace.editing import write_stack_files
+lazy from talos_stacks.migration.kubeadm import addons
+lazy from talos_stacks.migration.kubeadm.conversion_report import ReportLine
+lazy from talos_stacks.migration.kubeadm.convert import LISTS, Conversion, convert
+lazy from talos_stacks.migration.kubeadm_inputs import from_cluster, read_objects
 
 _EXIT_FINDINGS = 2
 _EVIDENCE = "evidence"

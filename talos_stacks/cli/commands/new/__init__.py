@@ -8,10 +8,13 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.commands.discover import without_blanks
-from talos_stacks.cli.commands.discover.nodes import Completion, records_by_node
-from talos_stacks.cli.commands.new.discovery import Discovery
-from talos_stacks.cli.commands.new.questions import (
+from talos_stacks.cli.decorators import PATH, command, extras_options, next_step_for, selected_extras
+from talos_stacks.cli.options import Options, resolve_project
+from talos_stacks.topology.platforms import PLATFORMS
+lazy from talos_stacks.cli.commands.discover import without_blanks
+lazy from talos_stacks.cli.commands.discover.nodes import Completion, records_by_node
+lazy from talos_stacks.cli.commands.new.discovery import Discovery
+lazy from talos_stacks.cli.commands.new.questions import (
     DISCOVERED_KEYS,
     Answers,
     all_keys,
@@ -23,23 +26,20 @@ from talos_stacks.cli.commands.new.questions import (
     unaffected_keys,
     value_error,
 )
-from talos_stacks.cli.commands.new.second_stack import copy_stack
-from talos_stacks.cli.decorators import PATH, command, extras_options, next_step_for, selected_extras
-from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.core.console.terminal import print_progress, print_result, warn, wrap
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.project_update.release_files import write_project
-from talos_stacks.engine.workspace.editing import write_stack_files
-from talos_stacks.engine.workspace.lasting_storage import describe_missing_buckets
-from talos_stacks.findings import did_you_mean, join_names
-from talos_stacks.machineconfig import Plan, PlanError, make_plan
-from talos_stacks.migration import yaml_writer
-from talos_stacks.migration.yaml_writer import Commented
-from talos_stacks.project import StackRef, is_project
-from talos_stacks.project.environment import link_environment
-from talos_stacks.project.write_files import write_all, write_inventory
-from talos_stacks.topology import Topology
-from talos_stacks.topology.platforms import PLATFORMS
+lazy from talos_stacks.cli.commands.new.second_stack import copy_stack
+lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn, wrap
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.project_update.release_files import write_project
+lazy from talos_stacks.engine.workspace.editing import write_stack_files
+lazy from talos_stacks.engine.workspace.lasting_storage import describe_missing_buckets
+lazy from talos_stacks.findings import did_you_mean, join_names
+lazy from talos_stacks.machineconfig import Plan, PlanError, make_plan
+lazy from talos_stacks.migration import yaml_writer
+lazy from talos_stacks.migration.yaml_writer import Commented
+lazy from talos_stacks.project import StackRef, is_project
+lazy from talos_stacks.project.environment import link_environment
+lazy from talos_stacks.project.write_files import write_all, write_inventory
+lazy from talos_stacks.topology import Topology
 
 _ABOUT = """Create a project folder with everything that Pulumi needs to run a cluster, and its first stack file. In
 an existing project, add another stack file. The command asks for the values that --set does not give.

@@ -1,17 +1,17 @@
 """`talos-stacks preview`: summarize what the next `up` will do to each node, as text, Markdown or JSON."""
 
-from pathlib import Path
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.commands.preview import json_format, markdown, text
-from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
-from talos_stacks.cli.commands.preview.changes import preview_stack
-from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
-from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.core.console.terminal import print_json, print_markup, print_result
-from talos_stacks.core.errors import CliError
+lazy from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
+lazy from talos_stacks.cli.commands.preview.changes import preview_stack
+lazy from talos_stacks.cli.commands.preview.summary import Preview
+lazy from talos_stacks.cli.options import Options, selected_stack
+lazy from talos_stacks.core.console.terminal import print_json, print_markup, print_result
+lazy from talos_stacks.core.errors import CliError
 
 _FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Show what the next `up` will do, in the order of its rollout, without changing a node. This needs the

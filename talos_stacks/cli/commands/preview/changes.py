@@ -29,6 +29,10 @@ from talos_stacks.state.differences import ChangedValue, ConfigChange, Differenc
 from talos_stacks.state.own_program import has_stored_topology, lacks_cluster
 from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Topology, TopologyError, load
+lazy from talos_stacks.cli.commands.preview import node_queries
+lazy from talos_stacks.cli.commands.preview.node_queries import compare_with_state, compare_without_state
+lazy from talos_stacks.engine.cluster.node_ports import has_closed_ports, reaching_nodes
+lazy from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:
@@ -49,7 +53,6 @@ def preview_update(
 @contextmanager
 def saving_plan(stack: StackFile, file: Path) -> Iterator[tuple[StateIndex, PulumiPreview]]:
     """Yield the state and the preview of the next update, and save its plan if the block succeeds too."""
-    from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes  # slow to import
 
     def wait_for_nodes() -> None:
         with suppress(CliError):  # The preview reports a node that it cannot query.
@@ -110,8 +113,6 @@ def _has_missed_something(stack: StackFile, digest: PulumiPreview) -> bool:
 
 
 def _open_ports(stack: StackFile, state: StackState) -> AbstractContextManager[None]:
-    from talos_stacks.engine.cluster.node_ports import has_closed_ports, reaching_nodes  # slow to import
-
     topology = _valid_topology(stack)
     if topology and has_closed_ports(topology) and state.decrypt_if_possible():
         return reaching_nodes(stack, topology)
@@ -142,8 +143,6 @@ def summarize(
     if differences is None and not _has_next_topology(stack, state):
         return _with_unknown_configs(replace(summary, reapplied=frozenset(updated)))
     if differences is None:
-        from talos_stacks.cli.commands.preview.node_queries import compare_with_state, compare_without_state  # slow
-
         deployed = state.decrypt_if_possible() if state.resources().cluster.outputs(tokens.SECRETS) else None
         if deployed is None:
             cluster = compare_without_state(stack, digest)
@@ -214,8 +213,6 @@ def _ask_nodes(
     for_takeovers = summary.manifests and stored is not None and bool(stored.inputs.get("manifests"))
     if not (for_all or for_configs or for_takeovers):
         return summary, {}
-    from talos_stacks.cli.commands.preview import node_queries  # slow to import
-
     edited: Mapping[str, ConfigChange | None] = {}
     stack = state.deployed_stack()
     if stack.has_own_program and not (

@@ -40,6 +40,7 @@ from talos_stacks.machinery import ConfigError
 from talos_stacks.state.deployed import DeployedState, InstalledTalos
 from talos_stacks.state.differences import ClusterDifference, ConfigChange, Differences
 from talos_stacks.topology import Node
+lazy from talos_stacks.lifecycle.manifests.apply import describe_takeovers
 
 
 def compare_without_state(stack: StackFile, digest: PulumiPreview) -> ClusterDifference | None:
@@ -145,8 +146,6 @@ def query_configs(
 
 def query_takeovers(state: DeployedState, *, with_built_in: bool) -> list[str]:
     """Describe the takeovers. Only ``with_built_in`` contacts a cluster that has nothing but Talos's own manifests."""
-    from talos_stacks.lifecycle.manifests.apply import describe_takeovers  # slow to import
-
     stored = state.manifests_resource
     if stored is None or not (with_built_in or stored.input("manifests")):
         return []

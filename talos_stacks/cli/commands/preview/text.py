@@ -21,6 +21,7 @@ from talos_stacks.machineconfig.value_changes import (
     join_document_changes,
 )
 from talos_stacks.state.machine_changes import describe_change
+lazy from talos_stacks.clients.talos.errors import NO_ENDPOINT
 
 DETAIL = "  "
 """Starts a row that belongs to the row above it."""
@@ -165,8 +166,6 @@ def sections(preview: Preview) -> Iterator[tuple[str, Sequence[str | ValueChange
 def _unreachable_rows(preview: Preview) -> list[str]:
     if not preview.unreachable:
         return []
-    from talos_stacks.clients.talos.errors import NO_ENDPOINT  # slow to import
-
     has_dead_node = any(NO_ENDPOINT not in row for row in preview.unreachable)
     return [*preview.unreachable, *([describe_choices("NODE")] if has_dead_node else [])]
 

@@ -1,30 +1,30 @@
 """`talos-stacks raise-contract`: move a stack to the next contract, without changing what its nodes do."""
 
 import re
-import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
+lazy import shlex
 
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options, selected_stack
-from talos_stacks.cli.output.confirm import confirm
-from talos_stacks.cli.output.reports import diff_lines, section
-from talos_stacks.core.console.hints import DATA, address_command
-from talos_stacks.core.console.terminal import colorize, print_result
-from talos_stacks.core.secrets.formats import PRIVATE_KEY
-from talos_stacks.engine.contract_raise.patches import ManualEdit
-from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
-from talos_stacks.findings import join_names, plural, show
-from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.contracts.file_edits import Edit, write
-from talos_stacks.machineconfig.contracts.meaning import Difference
-from talos_stacks.machineconfig.contracts.patch_rewrite import condition
-from talos_stacks.machineconfig.model import PATCH, parse
-from talos_stacks.machineconfig.placeholder import with_all_markers
-from talos_stacks.machineconfig.provenance.trace import MISSING
-from talos_stacks.machineconfig.redaction import find_plaintext_secrets, is_hidden, is_machine_secret
+lazy from talos_stacks.cli.options import Options, selected_stack
+lazy from talos_stacks.cli.output.confirm import confirm
+lazy from talos_stacks.cli.output.reports import diff_lines, section
+lazy from talos_stacks.core.console.hints import DATA, address_command
+lazy from talos_stacks.core.console.terminal import colorize, print_result
+lazy from talos_stacks.core.secrets.formats import PRIVATE_KEY
+lazy from talos_stacks.engine.contract_raise.patches import ManualEdit
+lazy from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
+lazy from talos_stacks.findings import join_names, plural, show
+lazy from talos_stacks.machineconfig import Plan
+lazy from talos_stacks.machineconfig.contracts.file_edits import Edit, write
+lazy from talos_stacks.machineconfig.contracts.meaning import Difference
+lazy from talos_stacks.machineconfig.contracts.patch_rewrite import condition
+lazy from talos_stacks.machineconfig.model import PATCH, parse
+lazy from talos_stacks.machineconfig.placeholder import with_all_markers
+lazy from talos_stacks.machineconfig.provenance.trace import MISSING
+lazy from talos_stacks.machineconfig.redaction import find_plaintext_secrets, is_hidden, is_machine_secret
 
 _GUIDE = "docs/how-to/raise-contract.md"
 _HIDDEN = "***"

@@ -1,20 +1,27 @@
 """`talos-stacks recover`: make a stack usable again after an interrupted update or the loss of its state."""
 
 from contextlib import ExitStack
-from dataclasses import replace
+lazy from dataclasses import replace
 
 import click
 
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import Options, deployed_stack, load_context, selected_stack_ref
-from talos_stacks.core.console.terminal import warn
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import recovery
-from talos_stacks.engine.backend import pulumi_stack
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.state import StateIndex
-from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.cli.commands.recover import vms
+lazy from talos_stacks.cli.commands.recover.rebuild import rebuild
+lazy from talos_stacks.cli.options import Options, deployed_stack, load_context, selected_stack_ref
+lazy from talos_stacks.core.console.terminal import warn
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import recovery
+lazy from talos_stacks.engine.backend import pulumi_stack
+lazy from talos_stacks.engine.cluster.context import load_topology, run_async
+lazy from talos_stacks.engine.cluster.outages import CommandLock
+lazy from talos_stacks.engine.cluster.unfinished import revert_removals
+lazy from talos_stacks.engine.passphrase import ask_for_passphrase
+lazy from talos_stacks.engine.stack import PulumiStack
+lazy from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
+lazy from talos_stacks.state import StateIndex
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.topology.stackfile import StackFileError
 
 _ABOUT = """Make a stack usable again after an interrupted update. This deletes any VM that the update created but did
 not store in the state, and removes the update's lock. It stops if the update may still be running, and fails if
@@ -71,8 +78,6 @@ def run(
     if forget_vm is not None or accept_vm is not None:
         if restore or options.talosconfig:
             raise CliError("--forget-vm and --accept-vm need a complete state; first restore or rebuild it")
-        from talos_stacks.cli.commands.recover import vms  # slow to import
-
         ask_for_passphrase(stack.name, stack.folder)
         if forget_vm is not None:
             return vms.forget_vm(stack, target, forget_vm)
@@ -81,8 +86,6 @@ def run(
         return recovery.run(target, force, restore, lambda: _uncordon(options, target), may_leave_orphans=leave_orphans)
     if restore:
         raise CliError("--restore uses a backup, and --talosconfig rebuilds the state without one; pass only one")
-    from talos_stacks.cli.commands.recover.rebuild import rebuild  # slow to import
-
     return rebuild(target, options, options.talosconfig, force=force)
 
 
@@ -91,12 +94,6 @@ def _uncordon(options: Options, target: PulumiStack) -> list[str]:
     deployed = DeployedState.of(StateIndex.of_deployment(target.deployment()))
     if not (deployed.is_bootstrapped or deployed.has_imported_secrets):
         return []
-    from talos_stacks.engine.cluster.context import load_topology, run_async  # slow to import
-    from talos_stacks.engine.cluster.outages import CommandLock
-    from talos_stacks.engine.cluster.unfinished import revert_removals
-    from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
-    from talos_stacks.topology.stackfile import StackFileError
-
     lines: list[str] = []
     try:
         with ExitStack() as cleanup:  # The gateway's ports close before the stack is called ready.

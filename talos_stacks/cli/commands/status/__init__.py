@@ -1,13 +1,15 @@
 """`talos-stacks status`: show node, etcd and Kubernetes health, and the changes that `up` still has to make."""
 
-import time
-from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
+lazy import time
+lazy from concurrent.futures import ThreadPoolExecutor
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, output_option, stack_option, talosconfig_option
-from talos_stacks.cli.options import (
+lazy from talos_stacks.cli.commands.status import overview
+lazy from talos_stacks.cli.commands.status.display import show
+lazy from talos_stacks.cli.options import (
     Options,
     deployed_stack,
     project_folder,
@@ -15,11 +17,12 @@ from talos_stacks.cli.options import (
     selected_stack,
     selected_stack_ref,
 )
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine import backend
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.status.exports import exporting
-from talos_stacks.project import stack_names
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine import backend
+lazy from talos_stacks.engine.passphrase import ask_for_passphrase
+lazy from talos_stacks.engine.stack_state import with_program_topology
+lazy from talos_stacks.engine.status.exports import exporting
+lazy from talos_stacks.project import stack_names
 
 _ABOUT = """Show the current state of all nodes, etcd and the Kubernetes API, and what is wrong with them. Nothing is
 changed. A node that does not respond within three seconds is reported as unknown, never as gone.
@@ -99,9 +102,6 @@ def run(options: Options, watch: bool, interval: float) -> int:
         ask_for_passphrase(stack.name, stack.folder)
     with ThreadPoolExecutor() as executor:
         source = options.talosconfig or executor.submit(backend.decrypted_resources, stack).result
-        from talos_stacks.cli.commands.status.display import show  # imports and renders while Pulumi decrypts the state
-        from talos_stacks.engine.stack_state import with_program_topology
-
         if isinstance(source, Path):
             return show(options, deployed_stack(options), source, pause)
         return show(options, with_program_topology(selected_stack(options), lambda _: source()), source, pause)
@@ -114,8 +114,6 @@ def _run_all(options: Options, pause: float | None) -> int:
     folder = project_folder(options).resolve()
     while True:
         with exporting(folder, stack_names(folder)) as exports:
-            from talos_stacks.cli.commands.status import overview  # imports while Pulumi decrypts the states
-
             order = overview.read_order(options)
         code = overview.show_all(options, order, exports, is_watching=pause is not None)
         if pause is None:

@@ -1,25 +1,25 @@
 """`talos-stacks up`: create or update a stack."""
 
 from collections.abc import Sequence
-from pathlib import Path
+lazy from pathlib import Path
 
 import click
 
 from talos_stacks.cli.commands.up.all_stacks import UpOptions, update_all
-from talos_stacks.cli.commands.up.options import deadline_environment, migrate_environment, start_deadline
-from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
-from talos_stacks.cli.commands.up.stack_update import update_stack
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
-from talos_stacks.cli.options import selected_stack
-from talos_stacks.core.console.terminal import print_result
-from talos_stacks.core.errors import CliError
-from talos_stacks.engine.backend import precheck_error, pulumi_executable
-from talos_stacks.engine.cluster.bmcs import power_cycle_environment
-from talos_stacks.engine.flags import flag_names, flag_values, without_flag
-from talos_stacks.engine.labs import resume_command
-from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.findings import nearest
+lazy from talos_stacks.cli.commands.up.options import deadline_environment, migrate_environment, start_deadline
+lazy from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
+lazy from talos_stacks.cli.commands.up.stack_update import update_stack
+lazy from talos_stacks.cli.options import selected_stack
+lazy from talos_stacks.core.console.terminal import print_result
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.engine.backend import precheck_error, pulumi_executable
+lazy from talos_stacks.engine.cluster.bmcs import power_cycle_environment
+lazy from talos_stacks.engine.flags import flag_names, flag_values, without_flag
+lazy from talos_stacks.engine.labs import resume_command
+lazy from talos_stacks.engine.saved_plans import SINGLE_USE, plan_file
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.findings import nearest
 
 _SKIP_PREVIEW = {"-f", "--skip-preview"}
 _REJECTED = {

@@ -18,6 +18,7 @@ from talos_stacks.engine.stack_state import with_program_topology
 from talos_stacks.engine.workspace.stack_order import PREVIEWS_AT_ONCE, ProjectStack, StackOrder, Unreadable, read_each
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.order import Deadline
+lazy from talos_stacks.engine.status.cluster_problems import find_problems
 
 
 @dataclass(frozen=True)
@@ -37,8 +38,6 @@ def assess(stack: StackFile) -> Readiness:
     stack = with_program_topology(stack)
     if not stack.has_cluster:
         return Readiness(changed_at=history.changed_at)
-    from talos_stacks.engine.status.cluster_problems import find_problems  # slow to import, and rarely needed
-
     return Readiness(find_problems(stack), history.changed_at)
 
 

@@ -41,6 +41,7 @@ from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.update_records import has_unfinished_update, needs_nodes_for_preview, needs_refresh
+lazy from talos_stacks.engine.cluster.outages import stack_loss_lines
 
 _FRESH_MINUTES = 10
 """How long a preview is trusted for what no file shows: the platform, the nodes and a foundation's outputs."""
@@ -388,7 +389,5 @@ def _describe(preview: PulumiPreview, changes: Preview, erasures: Sequence[Erasu
 def _describe_losses(stack: StackFile, state: StackState, changes: Preview) -> list[str]:
     if not changes.rollout.drained:
         return []
-    from talos_stacks.engine.cluster.outages import stack_loss_lines  # slow to import
-
     plan = changes.rollout
     return stack_loss_lines(stack, state, plan.drained, erased=plan.erased, old_addresses=changes.old_addresses)

@@ -1,18 +1,18 @@
 """Render a self-contained HTML report of a cluster, for `status --output html` and for rehearsals."""
 
-import json
-import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise, zip_longest
-from pathlib import Path
 from typing import Any
+lazy import json
+lazy import math
+lazy from pathlib import Path
 
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
+lazy from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
-from talos_stacks.core.secrets.masking import mask
 from talos_stacks.state.erasures import Descriptions, erasure_title
+lazy from talos_stacks.core.secrets.masking import mask
 
 _MIN_BREAK_SECONDS = 300.0
 _MIN_BREAK_SHARE = 0.2

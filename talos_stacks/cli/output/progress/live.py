@@ -1,18 +1,18 @@
 """The view for terminals: a table with one row for each node, which is redrawn in place."""
 
-import textwrap
 from collections.abc import Sequence
 from typing import IO, Literal
+lazy import textwrap
 
-from rich.console import Console, Group
-from rich.live import Live
-from rich.text import Text
+lazy from rich.console import Console, Group
+lazy from rich.live import Live
+lazy from rich.text import Text
 
-from talos_stacks.cli.output.html_report import format_duration
-from talos_stacks.cli.output.progress.rows import Row, name_width
-from talos_stacks.core.console.hints import address_hints
-from talos_stacks.core.console.terminal import printable, supports_color, terminal_size, wrap
-from talos_stacks.core.secrets.masking import mask
+lazy from talos_stacks.cli.output.html_report import format_duration
+lazy from talos_stacks.cli.output.progress.rows import Row, name_width
+lazy from talos_stacks.core.console.hints import address_hints
+lazy from talos_stacks.core.console.terminal import printable, supports_color, terminal_size, wrap
+lazy from talos_stacks.core.secrets.masking import mask
 
 _INDENT = "    "
 _MIN_WIDTH = 16

@@ -7,7 +7,7 @@ import sys
 import threading
 import time
 from collections.abc import Iterator, Sequence
-from typing import IO, TYPE_CHECKING
+from typing import IO
 
 from talos_stacks.cli.output.html_report import format_duration, format_seconds
 from talos_stacks.cli.output.progress.engine_output import EngineOutput, Notice
@@ -17,9 +17,8 @@ from talos_stacks.core.console.terminal import colorize, printable, wrap
 from talos_stacks.core.progress import WARNING_PREFIX
 from talos_stacks.core.secrets.formats import redact_keys
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan
-
-if TYPE_CHECKING:
-    from talos_stacks.cli.output.progress.live import LiveDisplay
+lazy from talos_stacks.cli.output.progress import live
+lazy from talos_stacks.cli.output.progress.live import LiveDisplay
 
 _HEARTBEAT_SECONDS = 60.0
 """After this long without a line, the view says what the update is waiting for."""
@@ -68,8 +67,6 @@ class View:
         self._events, self._stream, self._verbose, self._brief = events, stream, verbose, brief
         self._display: LiveDisplay | PlainDisplay = PlainDisplay(stream, brief=brief)
         if stream.isatty() and os.environ.get("TERM") != "dumb" and not verbose:
-            from talos_stacks.cli.output.progress import live  # rich takes 50 ms to import
-
             self._display = live.LiveDisplay(stream, brief=brief)
         self._output, self._progress = EngineOutput(), Progress(plan)
         self._partial_event = b""

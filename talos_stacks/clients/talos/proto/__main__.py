@@ -11,6 +11,7 @@ from importlib.resources import files
 from pathlib import Path
 
 from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
+lazy from grpc_tools import protoc
 
 PROTOS = Path(__file__).parent
 GENERATED = PROTOS.parent / "gen"
@@ -36,8 +37,6 @@ def generate(into: Path) -> tuple[Path, ...]:
 
     Raises RuntimeError if protoc fails. Its errors are on stderr.
     """
-    from grpc_tools import protoc
-
     scripts = Path(sysconfig.get_path("scripts"))
     names = sorted(file.name for file in PROTOS.glob("*.proto"))
     with tempfile.TemporaryDirectory() as work:

@@ -2,16 +2,14 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.lifecycle.workload.spec import HealthChecks
-
-if TYPE_CHECKING:
-    from talos_stacks.clients.talos import Credentials  # slow to import, and a preview does not need it
-    from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
+lazy from talos_stacks.clients.talos import Credentials
+lazy from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 
 Values = Mapping[str, Any]
 """Properties as plain Python values. ``lifecycle.unknown.UNKNOWN`` marks a value that is unknown in a preview."""

@@ -27,6 +27,14 @@ from talos_stacks.lifecycle.rotation import spec as rotation_spec
 from talos_stacks.lifecycle.talos_access import spec as talos_access_spec
 from talos_stacks.lifecycle.talos_access.spec import TalosAccess
 from talos_stacks.state.resource import ETCD
+lazy from talos_stacks.engine.plugin import refresh
+lazy from talos_stacks.lifecycle.images.upload import remove, upload
+lazy from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
+lazy from talos_stacks.lifecycle.manifests.run import create_bootstrap_objects, sync_manifests, write_secrets
+lazy from talos_stacks.lifecycle.rotation.ca import rotate
+lazy from talos_stacks.lifecycle.rotation.steps import CaHistory, generate_secrets
+lazy from talos_stacks.lifecycle.talos_access.run import find_drift, grant, revoke
+lazy from talos_stacks.platforms.scaleway.network_users import require_unused_network
 
 
 class KubernetesResource(Resource):
@@ -46,13 +54,9 @@ class KubernetesResource(Resource):
 
     async def read(self, state: Values, call: Call) -> Values:
         """Read each node's configured images. An unreachable node keeps its stored ones."""
-        from talos_stacks.engine.plugin import refresh
-
         return {"nodes": await refresh.kubernetes(state, call)}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
-        from talos_stacks.lifecycle.kubernetes_upgrade.run import upgrade_kubernetes
-
         target = replace(KubernetesTarget.of(inputs), health_checks=call.health_checks)
         if target.cluster_exists:
             await upgrade_kubernetes(target, call.credentials, call.report, adopt=adopt)
@@ -93,14 +97,10 @@ class ManifestsResource(Resource):
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
-        from talos_stacks.engine.plugin import refresh
-
         answer = await refresh.manifests(Manifests.of(state), call.credentials)
         return refresh.or_stored(answer, {}, "the state of the manifests", call.report)
 
     async def _sync(self, state: Values, inputs: Values, call: Call, *, prunes: bool) -> Values:
-        from talos_stacks.lifecycle.manifests.run import sync_manifests
-
         drift = await sync_manifests(Manifests.of(inputs), call.credentials, call.report, prunes=prunes, state=state)
         return {"drift": drift or None}
 
@@ -117,14 +117,10 @@ class ManifestSecretsResource(Resource):
         return diff_by_path(manifests_spec.changed_entries(state, inputs, "secrets"))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        from talos_stacks.lifecycle.manifests.run import write_secrets
-
         return {"drift": await write_secrets(Secrets.of(inputs), call.credentials, call.report) or None}
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
-        from talos_stacks.engine.plugin import refresh
-
         answer = await refresh.secrets(Secrets.of(state), call.credentials)
         return refresh.or_stored(answer, {}, "the state of the Secrets", call.report)
 
@@ -142,8 +138,6 @@ class BootstrapManifestsResource(Resource):
         return diff_by_path(diffs)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        from talos_stacks.lifecycle.manifests.run import create_bootstrap_objects
-
         manifests = BootstrapManifests.of(inputs)
         if manifests.is_new:
             await create_bootstrap_objects(manifests, call.credentials, call.report)
@@ -163,22 +157,15 @@ class TalosAccessResource(Resource):
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Apply the objects of the roles in use, and delete the others."""
-        from talos_stacks.lifecycle.talos_access.run import grant
-
         return {"drift": await grant(TalosAccess.of(inputs), call.credentials, call.report) or None}
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
-        from talos_stacks.engine.plugin import refresh
-        from talos_stacks.lifecycle.talos_access.run import find_drift
-
         answer = await find_drift(TalosAccess.of(state), call.credentials)
         drift = refresh.or_stored(answer, None, "talosAccess", call.report)
         return {} if drift is None else {"drift": drift or None}
 
     async def delete(self, state: Values, call: Call) -> None:
-        from talos_stacks.lifecycle.talos_access.run import revoke
-
         await revoke(TalosAccess.of(state), call.credentials, call.report)
 
 
@@ -198,8 +185,6 @@ class RotatedSecretsResource(Resource):
         return rotation_spec.existing_secrets(state, inputs)
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        from talos_stacks.lifecycle.rotation.steps import generate_secrets
-
         return generate_secrets(state, inputs)
 
 
@@ -211,9 +196,6 @@ class RotationResource(Resource):
         return difference(rotation_spec.changed(state, inputs))
 
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
-        from talos_stacks.lifecycle.rotation.ca import rotate
-        from talos_stacks.lifecycle.rotation.steps import CaHistory
-
         control_planes, workers = inputs["controlPlanes"], inputs["workers"]
         authorities = CaHistory.of(inputs)
         if state.get(ETCD) == len(authorities.etcd) - 1:  # It is complete, perhaps since before any node existed.
@@ -245,8 +227,6 @@ class GuardResource(Resource):
 
     async def delete(self, state: Values, call: Call) -> None:
         """Fail if a cluster has addresses in the network."""
-        from talos_stacks.platforms.scaleway.network_users import require_unused_network
-
         await require_unused_network(state["network"], call.keys)
 
 
@@ -287,11 +267,7 @@ class ImageFileResource(Resource):
 
     async def create(self, inputs: Values, call: Call) -> Values:
         """Upload the image, unless the bucket already has it."""
-        from talos_stacks.lifecycle.images.upload import upload
-
         return {"checksum": await upload(ImageFile.of(inputs), call.keys, call.report)}
 
     async def delete(self, state: Values, call: Call) -> None:
-        from talos_stacks.lifecycle.images.upload import remove
-
         await remove(ImageFile.of(state), call.keys)

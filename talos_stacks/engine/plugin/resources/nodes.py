@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
@@ -28,9 +28,12 @@ from talos_stacks.lifecycle.talos_upgrade import spec as talos_upgrade_spec
 from talos_stacks.lifecycle.talos_upgrade.spec import TalosInstallation
 from talos_stacks.state.erasures import describe_unconfirmed, erasure_key, may_erase
 from talos_stacks.state.resource import BACK, MACHINE
-
-if TYPE_CHECKING:
-    from talos_stacks.clients.kubernetes import Node  # slow to import, and a preview does not need it
+lazy from talos_stacks.clients.kubernetes import Node
+lazy from talos_stacks.engine.plugin import refresh
+lazy from talos_stacks.lifecycle.kubeadm_removal.run import is_back, remove_kubeadm_machine
+lazy from talos_stacks.lifecycle.node_removal.order import require_turn
+lazy from talos_stacks.lifecycle.node_removal.run import is_up, remove_node, remove_old_name
+lazy from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
 
 
 class MembershipResource(Resource):
@@ -56,8 +59,6 @@ class MembershipResource(Resource):
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
         if inputs.get(removal_spec.MACHINE_URN) is UNKNOWN:
-            from talos_stacks.lifecycle.node_removal.order import require_turn  # slow to import
-
             require_turn(state)
         self._remember(inputs)
         adopted = [MACHINE] if inputs.get(MACHINE) and not state.get(MACHINE) else []
@@ -79,8 +80,6 @@ class MembershipResource(Resource):
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the node was reset, was reverted to kubeadm, or was removed from etcd."""
-        from talos_stacks.engine.plugin import refresh
-
         membership = Membership.of(state)
         answer = await refresh.membership(membership, call.credentials, stack=call.stack)
         is_held = bool(state.get(HOLD))
@@ -91,8 +90,6 @@ class MembershipResource(Resource):
 
     async def delete(self, state: Values, call: Call) -> None:
         """Remove the node from the cluster. If its machine was only renamed, delete just the old Node."""
-        from talos_stacks.lifecycle.node_removal.run import is_up, remove_node, remove_old_name
-
         control_planes = self._merge_control_planes(state["controlPlanes"])
         settings = {**OMITTED_SETTINGS, **call.removal} if call.removal else {}
         membership = Membership.of({**state, **settings, "controlPlanes": control_planes})
@@ -163,8 +160,6 @@ class ReleaseResource(Resource):
 
         A cordon is shown as an output but causes no diff, because it is the operator's decision.
         """
-        from talos_stacks.engine.plugin import refresh
-
         machine = read_machine(state)
         answer = await refresh.release(machine, call.credentials, stack=call.stack)
         live = refresh.or_stored(
@@ -187,8 +182,6 @@ class ReleaseResource(Resource):
         return {talos_upgrade_spec.UNFINISHED: is_unfinished or None, "cordoned": cordoned or None, **live}
 
     async def _upgrade(self, inputs: Values, call: Call, *, adopt: bool) -> Values:
-        from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
-
         release = replace(TalosInstallation.of(inputs), health_checks=call.health_checks)
         return await upgrade_node(release, call.credentials, call.report, adopt=adopt)
 
@@ -203,8 +196,6 @@ class DepartureResource(Resource):
         return difference([BACK] if state.get(BACK) else [], PropertyDiffKind.UPDATE_REPLACE)
 
     async def create(self, inputs: Values, call: Call) -> Values:
-        from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
-
         removal = replace(KubeadmRemoval.of(inputs), health_checks=call.health_checks)
         machine = removal.machine
         if not may_erase(erasure_key(tokens.DEPARTURE, machine.name, machine.address)):
@@ -214,9 +205,6 @@ class DepartureResource(Resource):
 
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the machine was started again."""
-        from talos_stacks.engine.plugin import refresh
-        from talos_stacks.lifecycle.kubeadm_removal.run import is_back
-
         removal = KubeadmRemoval.of(state)
         answer = await is_back(removal, call.credentials)
         back = refresh.or_stored(answer, None, f"the kubeadm node {removal.machine.name}", call.report)

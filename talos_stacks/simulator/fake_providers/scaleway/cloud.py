@@ -10,6 +10,9 @@ from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
 from typing import Any, Literal, NamedTuple
 
+lazy import obstore
+lazy from obstore.store import S3Store
+
 from talos_stacks.simulator.fake_providers import cloud
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import ProviderError
@@ -51,8 +54,6 @@ class S3:
 
     async def delete(self, bucket: str, *, force: bool) -> None:
         """Delete a bucket. Raises ProviderError if it is not empty, unless ``force`` is set."""
-        import obstore
-
         store = self._store(bucket)
         objects = [str(item["path"]) for page in obstore.list(store) for item in page]
         if objects and not force:
@@ -62,8 +63,6 @@ class S3:
 
     async def read(self, bucket: str, key: str) -> bytes:
         """Return an object's first bytes. Raises ProviderError if it does not exist."""
-        import obstore
-
         store = self._store(bucket)
         try:
             size = (await obstore.head_async(store, key))["size"]
@@ -73,8 +72,6 @@ class S3:
 
     async def _bucket_request(self, method: Literal["PUT", "DELETE"], bucket: str) -> None:
         """Send a request for the bucket itself. obstore handles only objects, but it can sign the URL."""
-        import obstore
-
         url = obstore.sign(self._store(bucket), method, "", timedelta(minutes=1))
         request = urllib.request.Request(url, method=method)  # noqa: S310
         try:
@@ -84,8 +81,6 @@ class S3:
             raise ProviderError(f"bucket {bucket}: {getattr(error, 'reason', error)}") from error
 
     def _store(self, bucket: str) -> Any:
-        from obstore.store import S3Store
-
         keys: Any = self._keys
         return S3Store(bucket, credential_provider=lambda: keys, **self._options)
 
