@@ -3,8 +3,10 @@
 import subprocess
 import sys
 
+import click
 import pytest
 
+from talos_stacks.cli.main import root
 from talos_stacks.cli.usage import SUMMARIES
 from tests.checkout import ROOT
 
@@ -14,14 +16,15 @@ SLOW = {"cryptography", "grpc", "grpclib", "httpx", "jinja2", "obstore", "pulumi
 SLOW |= {"pulumi_openstack", "pulumi_proxmoxve", "pulumiverse_scaleway", "pulumiverse_talos", "rich"}
 RENDERING = {"cryptography", "jinja2", "pydantic", "yaml"}
 COMMAND = "from talos_stacks.cli.main import import_command; import_command({!r})"
+RUN = "from talos_stacks.cli.main import main; assert main({!r}) == 0"
 ENTRY_POINTS = {
     "library": ("import talos_stacks", set()),
-    "talos-stacks --version": (COMMAND.format("--version"), set()),
-    "talos-stacks check": (COMMAND.format("check"), RENDERING),
-    "talos-stacks render": (COMMAND.format("render"), RENDERING),
-    "talos-stacks preview": (COMMAND.format("preview"), RENDERING),
-    "talos-stacks status": (COMMAND.format("status"), set()),
-    "talos-stacks pulumi": ("import talos_stacks.cli.commands.pulumi", set()),
+    "talos-stacks --version": (RUN.format(["--version"]), set()),
+    "talos-stacks check": (RUN.format(["check", "--stack", "lab"]), RENDERING),
+    "talos-stacks render": (RUN.format(["render", "--stack", "lab", "--node", "lab-worker-01"]), RENDERING),
+    "talos-stacks preview": ("import talos_stacks.cli.commands.preview.changes", RENDERING),
+    "talos-stacks status, before it starts Pulumi": ("import talos_stacks.engine.status.exports", set()),
+    "talos-stacks pulumi": ("import talos_stacks.engine.command", set()),
     "talos-stacks lab": ("import talos_stacks.simulator.commands", {*RENDERING, "grpclib"}),
     "provider": ("import talos_stacks.engine.plugin.server", {"grpc", "pulumi", "yaml"}),
     "program": ("import talos_stacks.components.stack", {*RENDERING, "grpc", "grpclib", "pulumi", "pulumiverse_talos"}),
@@ -35,8 +38,8 @@ ENTRY_POINTS = {
 @pytest.mark.parametrize(("code", "expected"), ENTRY_POINTS.values(), ids=ENTRY_POINTS)
 def test_entry_point_imports_no_other_slow_library(code: str, expected: set[str]) -> None:
     command = [sys.executable, "-c", f"{code}; import sys; print(*sys.modules)"]
-    modules = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
-    assert SLOW.intersection(modules) == expected
+    modules = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout.splitlines()[-1]
+    assert SLOW.intersection(modules.split()) == expected
 
 
 @pytest.mark.parametrize("arguments", [[], ["--help"], ["--help-all"], ["stauts"], ["--stack", "lab", "up"]], ids=str)
@@ -49,6 +52,35 @@ def test_help_and_typing_errors_import_no_command(arguments):
     assert "talos_stacks.cli.main" in modules and "talos_stacks.cli.commands" not in modules
     assert "talos_stacks.cli.options" not in modules
     assert SLOW.isdisjoint(modules.split())
+
+
+def command_paths(group):
+    for name in group.list_commands(None):
+        command = group.get_command(None, name)
+        yield [name]
+        if isinstance(command, click.Group):
+            yield from ([name, *path] for path in command_paths(command))
+
+
+def test_help_and_completion_of_every_command_import_no_slow_library():
+    """One process asks for all of them, so a slow import in any one shows."""
+    code = f"""if True:
+        import os, sys
+        from talos_stacks.cli.main import COMPLETION_VARIABLE, main
+        for path in {list(command_paths(root))}:
+            assert main([*path, "--help"]) == 0
+            words = ["talos-stacks", *path, "--stack"]
+            os.environ.update(COMP_WORDS=" ".join(words), COMP_CWORD=str(len(words)))
+            os.environ[COMPLETION_VARIABLE] = "bash_complete"
+            assert main() == 0
+            del os.environ[COMPLETION_VARIABLE]
+            print("MODULES", "-".join(path), *sys.modules)
+    """
+    printed = subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True)
+    reports = [line.split()[1:] for line in printed.splitlines() if line.startswith("MODULES")]
+    assert "plain,prod" in printed and len(reports) > len(SUMMARIES)
+    for command, *modules in reports:
+        assert not {*SLOW, "asyncio", "talos_stacks.engine"}.intersection(modules), command
 
 
 def test_loading_every_command_does_not_import_the_simulator() -> None:
@@ -65,7 +97,7 @@ def test_command_that_makes_a_request_does_not_import_rich():
 
 
 def test_up_does_not_import_the_checks_of_earlier_stacks():
-    code = f"{COMMAND.format('up')}; import sys; print(*sys.modules)"
+    code = "import sys, talos_stacks.cli.commands.up.stack_update; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True).stdout
     assert "talos_stacks.cli.commands.up.order_gate" in modules and "talos_stacks.engine.status" not in modules
 

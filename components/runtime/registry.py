@@ -82,12 +82,18 @@ class FoundationNetwork:
     gateway: pulumi.Input[str] | None
 
 
+# A dataclass evaluates its annotations, which would resolve the lazy imports.
+type _FoundationSettings = FoundationSettings
+type _OwnKeys = OwnKeys
+type _ValueOrigins = ValueOrigins
+
+
 @dataclass
 class ProgramRegistry:
     """What one run of a program has done so far."""
 
     cluster_name: str | None = None
-    foundation: tuple[FoundationSettings, FoundationNetwork | None] | None = None
+    foundation: tuple[_FoundationSettings, FoundationNetwork | None] | None = None
     """The settings of the foundation, and its network."""
     machines: HeldMachines | None = None
     """The resources with ``machine_options``."""
@@ -98,11 +104,11 @@ class ProgramRegistry:
     has_snapshot: bool = False
     has_first_workloads: bool = False
     """Whether this update has created a cluster whose workloads it awaits after Pulumi's last step."""
-    snapshot_keys: OwnKeys | None = None
+    snapshot_keys: _OwnKeys | None = None
     """The stack's keys for that snapshot, once the state has been read."""
     folder: Path | None = None
     """The project's folder, once it is known."""
-    origins: ValueOrigins | None = None
+    origins: _ValueOrigins | None = None
     """The file and line of each setting, if the cluster has shared settings."""
     transforms: dict[str, dict[object, None]] = field(default_factory=dict)
     """The transforms that Pulumi has called for each type of component, in their order."""

@@ -31,6 +31,8 @@ type Decorator = Callable[[Run], Run]
 
 PATH = click.Path(readable=False, path_type=Path)
 """A file or a directory. The command reports what is wrong with it."""
+PLATFORM = click.Choice(("bare-metal", "openstack", "proxmox", "scaleway"))
+"""The kinds of ``topology.platforms``, which is too slow to import for a help text."""
 SINGLE_STACK = "$PULUMI_STACK, or the only stack, or lab"
 """The default of `--stack` in the help of commands that work on one stack."""
 _OPTION_SYNONYMS = {"-s": "--stack", "-y": "--yes", "-C": "--project", "--json": "--output json"}

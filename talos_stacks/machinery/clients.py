@@ -11,7 +11,6 @@ from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
 from talos_stacks.machinery.yaml.emit import dump
 
-ROLES = ("os:admin", "os:operator", "os:reader", "os:etcd:backup")
 BACKDATED = timedelta(minutes=5)
 """How far a certificate is backdated, to allow for nodes whose clocks are behind."""
 

@@ -1,27 +1,27 @@
 """Read a kubeadm cluster's objects and PKI from files or from its API, for the I/O-free package ``kubeadm``."""
 
-import asyncio
 import sys
-import tarfile
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from pathlib import Path, PurePosixPath
+lazy import asyncio
+lazy import tarfile
+lazy from pathlib import Path, PurePosixPath
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError
-from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
-from talos_stacks.clients.talos import CredentialsError, https
-from talos_stacks.clients.talos.kubernetes import Identity
-from talos_stacks.core.console import terminal_clock
-from talos_stacks.core.console.terminal import print_progress
-from talos_stacks.core.errors import CliError
-from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.generate import host_problem
-from talos_stacks.machinery.yaml.load import load
-from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts, served_certificate
-from talos_stacks.migration.kubeadm.pki import FILES
-from talos_stacks.migration.kubeadm.preflight import LISTS
-from talos_stacks.migration.kubeadm.static_pods import static_pods
-from talos_stacks.migration.secrets_source import pki_files
-from talos_stacks.project.texts import read_input, read_text_file
+lazy from talos_stacks.clients.kubernetes import Client, KubernetesError
+lazy from talos_stacks.clients.kubernetes.config_maps import read_kubeadm_objects
+lazy from talos_stacks.clients.talos import CredentialsError, https
+lazy from talos_stacks.clients.talos.kubernetes import Identity
+lazy from talos_stacks.core.console import terminal_clock
+lazy from talos_stacks.core.console.terminal import print_progress
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.machinery import ConfigError
+lazy from talos_stacks.machinery.generate import host_problem
+lazy from talos_stacks.machinery.yaml.load import load
+lazy from talos_stacks.migration.kubeadm.objects import Object, from_api, read_texts, served_certificate
+lazy from talos_stacks.migration.kubeadm.pki import FILES
+lazy from talos_stacks.migration.kubeadm.preflight import LISTS
+lazy from talos_stacks.migration.kubeadm.static_pods import static_pods
+lazy from talos_stacks.migration.secrets_source import pki_files
+lazy from talos_stacks.project.texts import read_input, read_text_file
 
 STDIN = "-"
 _SUFFIXES = {".yaml", ".yml", ".json"}

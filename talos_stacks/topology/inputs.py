@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
-lazy from pulumi import CustomResource, Input
+from pulumi import CustomResource, Input
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,9 +9,9 @@ from unittest.mock import AsyncMock
 import pytest
 import yaml
 
-from talos_stacks.cli.commands import doctor
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.engine.cluster.running_configs import read_talosconfig
+from talos_stacks.engine.doctor import checks
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.restore import prove_quorum_loss
@@ -91,9 +91,7 @@ def test_command_without_the_secrets_continues_only_if_ports_are_open(cloud, run
 
 @pytest.mark.parametrize(("errors", "problem"), [([], "2 of 2 deployed nodes do not answer"), ([403], "cannot open")])
 def test_doctor_fails_if_it_cannot_reach_the_nodes(errors, problem, cloud, run, fake_pulumi, monkeypatch):
-    monkeypatch.setattr(
-        doctor, "_CHECKS", [check for check in doctor._CHECKS if check is doctor.check_deployed_cluster]
-    )
+    monkeypatch.setattr(checks, "_CHECKS", [checks.check_deployed_cluster])
     cloud.errors["POST"] = list(errors)
     code, out, _ = run("doctor", "--output", "json")
     assert code == 2 and problem in json.loads(out)[-1]["message"]

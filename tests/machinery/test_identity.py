@@ -8,13 +8,14 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from talos_stacks.machinery import KeyPair, generate_secrets
-from talos_stacks.machinery.clients import BACKDATED, ROLES, issue_identity
+from talos_stacks.machinery.clients import BACKDATED, issue_identity
+from talos_stacks.topology.talos_access import TALOS_ROLES
 
 NOW = datetime(2030, 1, 1, 12, tzinfo=UTC)
 CA = generate_secrets("v1.6", now=NOW - timedelta(days=1)).os
 
 
-@pytest.mark.parametrize("role", ROLES)
+@pytest.mark.parametrize("role", TALOS_ROLES)
 def test_certificate_has_the_role_as_its_organization(role: str) -> None:
     issued = issue_identity(CA, role, timedelta(hours=8), NOW)
     certificate = x509.load_pem_x509_certificate(issued.pair.crt.encode())

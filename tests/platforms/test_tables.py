@@ -9,6 +9,7 @@ import yaml
 from talos_stacks.components.nodes.base import PlatformModule
 
 from talos_stacks import topology
+from talos_stacks.cli import decorators
 from talos_stacks.cli.commands import cost
 from talos_stacks.cli.commands.new.questions import _BY_PLATFORM
 from talos_stacks.core import tokens
@@ -61,6 +62,7 @@ def every_platform(kind):
         ),
         "talos_stacks/topology/__init__.py": all(hasattr(topology, model) for model in models),
         "talos_stacks/topology/inputs.py (make schema)": all(hasattr(inputs, f"{model}Args") for model in models),
+        "PLATFORM in talos_stacks/cli/decorators.py": kind.kind in decorators.PLATFORM.choices,
         "_BY_PLATFORM in talos_stacks/cli/commands/new/questions.py": kind.kind in _BY_PLATFORM,
         "PLATFORMS in talos_stacks/cli/commands/cost.py, or WITHOUT_PRICES in this test": (
             kind.kind in {*cost.PLATFORMS, *WITHOUT_PRICES}

@@ -53,6 +53,8 @@ def _declared(module: ModuleType) -> Iterator[str]:
             yield ast.unparse(node.targets[0])
         elif isinstance(node, ast.AnnAssign):
             yield ast.unparse(node.target)
+        elif isinstance(node, ast.TypeAlias):
+            yield node.name.id
         elif isinstance(node, ast.ImportFrom):
             yield from {alias.asname or alias.name for alias in node.names} - used
 

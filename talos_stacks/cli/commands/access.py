@@ -13,14 +13,14 @@ import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, node_option, output_option, stack_option
 from talos_stacks.cli.options import Options, deployed_stack
-from talos_stacks.machinery.clients import ROLES, ClientIdentity, issue_identity
-from talos_stacks.topology.talos_access import ROLES_HELP
+from talos_stacks.topology.talos_access import ROLES_HELP, TALOS_ROLES
 lazy from talos_stacks.core.console.terminal import print_progress, print_unmasked
 lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.engine import audit, stack_state
 lazy from talos_stacks.engine.cluster.context import load_topology
 lazy from talos_stacks.engine.cluster.node_ports import note_closed_ports
 lazy from talos_stacks.machinery import talosconfig
+lazy from talos_stacks.machinery.clients import ClientIdentity, issue_identity
 lazy from talos_stacks.project.git_ignore import keep_out_of_git
 lazy from talos_stacks.topology import Topology
 lazy from talos_stacks.topology.port_forwards import talosctl_endpoints
@@ -73,7 +73,7 @@ def parse_lifetime(text: str) -> timedelta:
 @node_option
 @click.option(
     "--role",
-    type=click.Choice(ROLES),
+    type=click.Choice(TALOS_ROLES),
     required=True,
     metavar="ROLE",
     help="the Talos role; even os:reader can read the bootstrap token",

@@ -18,15 +18,6 @@ from talos_stacks.cli.decorators import (
     talosconfig_option,
 )
 from talos_stacks.cli.options import Options, deployed_stack, resolve_project
-from talos_stacks.engine.configs.compare import (
-    NodeDifference,
-    diff_node,
-    is_real_change,
-    one_sided_nodes,
-    rendered_side,
-    running_and_rendered,
-)
-from talos_stacks.engine.configs.render_folders import RenderedConfig, RenderedStack, SecretDifference, diff_secrets
 lazy from talos_stacks.core.console.hints import address_hints
 lazy from talos_stacks.core.console.terminal import (
     colorize,
@@ -42,6 +33,20 @@ lazy from talos_stacks.engine.cluster import running_configs
 lazy from talos_stacks.engine.cluster.context import accepted_credentials
 lazy from talos_stacks.engine.cluster.node_ports import reaching_nodes
 lazy from talos_stacks.engine.cluster.running_configs import RunningConfig
+lazy from talos_stacks.engine.configs.compare import (
+    NodeDifference,
+    diff_node,
+    is_real_change,
+    one_sided_nodes,
+    rendered_side,
+    running_and_rendered,
+)
+lazy from talos_stacks.engine.configs.render_folders import (
+    RenderedConfig,
+    RenderedStack,
+    SecretDifference,
+    diff_secrets,
+)
 lazy from talos_stacks.engine.configs.render_folders import read as read_folders
 lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 lazy from talos_stacks.engine.stack_file import StackFile, read
@@ -118,7 +123,7 @@ def run(options: DiffOptions) -> int:
     return _report(options, *_compare_nodes(options))
 
 
-Comparison = tuple[list[NodeDifference], list[SecretDifference], list[str]]
+type Comparison = tuple[list[NodeDifference], list[SecretDifference], list[str]]
 """The differences per node and per Secret, and the errors of the nodes that could not be compared."""
 
 

@@ -1,42 +1,19 @@
 """`talos-stacks doctor`: check tools, backend and connectivity before the first `up`."""
 
 from collections.abc import Sequence
-from itertools import chain
-lazy from concurrent.futures import ThreadPoolExecutor
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
-from talos_stacks.engine.doctor import machine
-from talos_stacks.engine.doctor.backend import check_backend
-from talos_stacks.engine.doctor.cluster import check_deployed_cluster
-from talos_stacks.engine.doctor.platform import check_bmcs, check_hardware, check_platform
 from talos_stacks.findings import Finding, Severity
 lazy from talos_stacks.cli.options import Options, named_stack, resolve_project
 lazy from talos_stacks.core.console.terminal import colorize, print_json, print_result
 lazy from talos_stacks.engine.configs.rendered_configs import prepare
+lazy from talos_stacks.engine.doctor.checks import run_checks
 lazy from talos_stacks.engine.doctor.results import CheckTarget, notice, passed
 lazy from talos_stacks.engine.passphrase import ask_for_passphrase
 lazy from talos_stacks.engine.stack_file import read
 lazy from talos_stacks.engine.stack_state import export_if_possible, with_program_topology
 lazy from talos_stacks.project import stack_names
 
-_CHECKS = (
-    machine.check_pulumi,
-    machine.check_language_host,
-    machine.check_virtualenv,
-    machine.check_plugins,
-    machine.check_tools,
-    machine.check_namespaces,
-    check_backend,
-    machine.check_proxy,
-    machine.check_ca_bundle,
-    machine.check_factory_and_clock,
-    machine.check_nodes,
-    check_bmcs,
-    check_hardware,
-    check_platform,
-    check_deployed_cluster,
-)
-"""Functions that yield findings. They run concurrently, and are reported in this order."""
 _ABOUT = """Check the tools, the state backend, the secrets and the connections that an update needs. Nothing is
 changed. Use `check` to validate the stack file itself.
 
@@ -84,9 +61,7 @@ def run(options: Options) -> int:
     subject = CheckTarget(folder, stack, prepared.plan.topology if prepared else None, prepared)
     if stack:
         ask_for_passphrase(stack.name, stack.folder)
-    with ThreadPoolExecutor(len(_CHECKS)) as executor:
-        results = list(chain.from_iterable(executor.map(lambda check: tuple(check(subject)), _CHECKS)))
-    results.insert(0, _describe_selection(name, names))
+    results = [_describe_selection(name, names), *run_checks(subject)]
     if options.output == "json":
         print_json([_to_json(result) for result in results])
     else:

@@ -7,8 +7,6 @@ from typing import Any
 import click
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
-from talos_stacks.machineconfig.paths import ConfigPath, Path
-from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
 lazy from talos_stacks.cli.options import Options, selected_stacks
 lazy from talos_stacks.core.console.terminal import colorize, print_json, print_verbatim
 lazy from talos_stacks.core.errors import CliError
@@ -18,8 +16,10 @@ lazy from talos_stacks.engine.configs.rendered_configs import prepare
 lazy from talos_stacks.engine.stack_file import StackFile
 lazy from talos_stacks.machineconfig import paths
 lazy from talos_stacks.machineconfig.final_config import SampledPaths
+lazy from talos_stacks.machineconfig.paths import ConfigPath, Path
 lazy from talos_stacks.machineconfig.placeholder import with_all_markers
 lazy from talos_stacks.machineconfig.provenance.origins import Origins
+lazy from talos_stacks.machineconfig.provenance.trace import ValueEvent, ValueEvents
 lazy from talos_stacks.machineconfig.redaction import is_hidden, secret_files
 lazy from talos_stacks.machinery.yaml import emit
 lazy from talos_stacks.topology.node_ranges import expand_nodes
@@ -70,13 +70,18 @@ def run(options: Options, node_name: str, path: str) -> int:
     return 0
 
 
+# A dataclass evaluates its annotations, which would resolve the lazy imports.
+type _Path = Path
+type _Steps = ValueEvents
+
+
 @dataclass(frozen=True)
 class Explanation:
     """One value, and the steps that set or deleted it."""
 
     title: str
-    path: Path
-    steps: ValueEvents
+    path: _Path
+    steps: _Steps
     is_secret: bool = False
     """Whether the value's document declares it secret."""
 

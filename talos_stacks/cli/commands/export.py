@@ -6,7 +6,6 @@ lazy from pathlib import Path
 import click
 
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option
-from talos_stacks.engine.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 lazy from talos_stacks.cli.commands.render import patch_files
 lazy from talos_stacks.cli.options import Options, deployed_stack
 lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn
@@ -14,6 +13,7 @@ lazy from talos_stacks.core.environment import qualify
 lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.engine import stack_state
 lazy from talos_stacks.engine.configs.compare import running_and_rendered
+lazy from talos_stacks.engine.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 lazy from talos_stacks.findings import plural
 lazy from talos_stacks.machineconfig.config_images import with_kubernetes_images
@@ -34,15 +34,15 @@ The patches come from the project's files, so a warning names each change that i
 rotation must be finished first.
 
 Nothing is changed, and the stack keeps working. Manage a cluster with only one tool at a time."""
-_SECRETS_HELP = f"""
+_SECRETS_HELP = """
 The Secrets of the manifests are in Kubernetes, but in no machine config. To change or recreate them:
 
 ```console
-kubectl apply --server-side --field-manager talos --filename {SECRETS_FILE}
+kubectl apply --server-side --field-manager talos --filename kubernetes-secrets.json
 ```
 """
-_BOOTSTRAP_HELP = f"""
-`{BOOTSTRAP_FILE}` has the objects that only a new cluster needs. They are in no machine config.
+_BOOTSTRAP_HELP = """
+`bootstrap-manifests.json` has the objects that only a new cluster needs. They are in no machine config.
 """
 _PENDING_HELP = """
 The project had changes that were not deployed. The configs of the deployed nodes in `machines/` do not have them, but

@@ -22,8 +22,6 @@ from talos_stacks.cli.decorators import (
 from talos_stacks.cli.options import Options, resolve_project
 from talos_stacks.cli.usage import Group
 from talos_stacks.machinery.releases.versions import Version, parse_tag
-from talos_stacks.migration.sources.states import NODE_TYPES, read_pulumi, read_tofu
-from talos_stacks.migration.talos import ImportedCluster, NodeSpec
 lazy from talos_stacks.cli.output.reports import counted, finding_json, print_written
 lazy from talos_stacks.core.console.terminal import colorize, print_json, print_lines
 lazy from talos_stacks.core.errors import CliError
@@ -33,9 +31,11 @@ lazy from talos_stacks.engine.configs.compare import NodeDifference
 lazy from talos_stacks.engine.workspace.importing import StackImport, plan_import
 lazy from talos_stacks.migration.sources import Source
 lazy from talos_stacks.migration.sources.cluster import read_machines
+lazy from talos_stacks.migration.sources.states import read_pulumi, read_tofu
 lazy from talos_stacks.migration.sources.talhelper import read_talhelper
 lazy from talos_stacks.migration.sources.talosctl import read_talosctl
 lazy from talos_stacks.migration.sources.topf import read_topf
+lazy from talos_stacks.migration.talos import ImportedCluster, NodeSpec
 lazy from talos_stacks.migration.talos.machine import IPV4_HINT
 lazy from talos_stacks.project import is_project
 lazy from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
@@ -46,6 +46,9 @@ _EXIT_CODES = """exit codes:
   2  there are differences, or blanks to fill in"""
 
 
+type _Nodes = Sequence[NodeSpec]  # A dataclass evaluates its annotations, which would resolve the lazy import.
+
+
 @dataclass(frozen=True, kw_only=True)
 class ImportOptions(Options):
     """The options of every import."""
@@ -53,8 +56,8 @@ class ImportOptions(Options):
     plaintext: Sequence[str] = ()
     out: Path | None = None
     force: bool = False
-    control_planes: Sequence[NodeSpec] = ()
-    workers: Sequence[NodeSpec] = ()
+    control_planes: _Nodes = ()
+    workers: _Nodes = ()
     talos_version: Version | None = None
 
     @property
@@ -247,8 +250,8 @@ def import_topf(options: ImportOptions, folder: Path) -> int:
     return import_source(options, read_topf(folder, options.declared, options.plaintext))
 
 
-_TOFU_ABOUT = f"""Read an OpenTofu or Terraform state, as `tofu state pull` prints it from any backend. Each
-{NODE_TYPES} resource in it becomes a node.
+_TOFU_ABOUT = """Read an OpenTofu or Terraform state, as `tofu state pull` prints it from any backend. Each
+talos_machine or talos_machine_configuration_apply resource in it becomes a node.
 
 With --adopt, the stack also takes over the OpenStack, Proxmox VE or Scaleway VMs in the state, by their
 ids. Other resources are not imported."""

@@ -5,8 +5,8 @@ import io
 import os
 import signal
 import sys
-import traceback
 from collections.abc import Callable, Iterator
+lazy import traceback
 
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.process import DEBUG_VARIABLE, skip_httpx_command, tune_garbage_collector

@@ -7,15 +7,15 @@ Only a whole secret, or a whole line or credential in one, is found. A match of 
 guess a secret one character at a time. So code that cuts or reformats a text must mask it first.
 """
 
-import base64
-import html
-import json
 import re
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import IO, Any, cast
-from urllib.parse import quote, quote_plus
+lazy import base64
+lazy import html
+lazy import json
+lazy from urllib.parse import quote, quote_plus
 
 from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN, CREDENTIAL_WORD
 from talos_stacks.core.trees import walk

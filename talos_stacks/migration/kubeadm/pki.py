@@ -1,17 +1,17 @@
 """Convert a kubeadm cluster's PKI to Talos machine secrets."""
 
-import json
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
-from datetime import datetime
 from typing import Any
+lazy import json
+lazy from dataclasses import replace
+lazy from datetime import datetime
 
-from talos_stacks.findings import Finding
-from talos_stacks.machinery.importing import SECRETS_YAML_PATHS, ImportedSecrets, secrets_finding, validate_secrets
-from talos_stacks.machinery.pem import convert_key, public_keys, read_key
-from talos_stacks.machinery.pki import generate_secrets
-from talos_stacks.machinery.releases.talos_features import FAST_SECRETS_CONTRACT
-from talos_stacks.machinery.secrets import KeyPair
+lazy from talos_stacks.findings import Finding
+lazy from talos_stacks.machinery.importing import SECRETS_YAML_PATHS, ImportedSecrets, secrets_finding, validate_secrets
+lazy from talos_stacks.machinery.pem import convert_key, public_keys, read_key
+lazy from talos_stacks.machinery.pki import generate_secrets
+lazy from talos_stacks.machinery.releases.talos_features import FAST_SECRETS_CONTRACT
+lazy from talos_stacks.machinery.secrets import KeyPair
 
 CAS = {"k8s": "ca", "k8s_aggregator": "front-proxy-ca", "etcd": "etcd/ca"}
 """The file name of each CA in a secrets bundle, without the extension."""
@@ -19,7 +19,6 @@ _SIGNER, _VERIFIERS = "sa.key", "sa.pub"
 FILES = (*(f"{name}.{part}" for name in CAS.values() for part in ("crt", "key")), _SIGNER, _VERIFIERS)
 """The files to read from /etc/kubernetes/pki. These CAs sign all other certificates there."""
 _LOCATIONS = {
-    **SECRETS_YAML_PATHS,
     **{f"{attribute}.{part}": f"{name}.{part}" for attribute, name in CAS.items() for part in ("crt", "key")},
     "k8s_service_account.key": _SIGNER,
     "bootstrap_token": "the bootstrap token",
@@ -55,7 +54,7 @@ def import_pki(files: Mapping[str, str], token: str | None, now: datetime | None
                 _LOCATIONS["bootstrap_token"], "is missing", f"create one on a control plane node: `{CREATE_TOKEN}`"
             )
         )
-    return validate_secrets(bundle, _LOCATIONS, errors, now)
+    return validate_secrets(bundle, {**SECRETS_YAML_PATHS, **_LOCATIONS}, errors, now)
 
 
 def pack(files: Mapping[str, str]) -> str:

@@ -23,7 +23,7 @@ from talos_stacks.project.texts import read_input
 from talos_stacks.state import StateIndex, StateResource, is_secret
 from talos_stacks.topology.types import LABEL
 
-NODE_TYPES = " or ".join(talos_provider.NODE_KINDS)
+_NODE_TYPES = " or ".join(talos_provider.NODE_KINDS)
 _PLATFORMS = (openstack, proxmox, scaleway)
 _INSTANCES = list_of(record(attributes=Required(dict)))
 _RESOURCE = record(type=Required(str), name=Required(str), instances=Required(_INSTANCES))
@@ -83,7 +83,7 @@ def _machines(
         raise CliError("\n".join(errors))
     machines = [with_declared(machine, declared) for machine in talos_provider.machines_in(resources)]
     if not machines:
-        nodes = " or ".join(type_names[kind] for kind in talos_provider.NODE_KINDS if kind in type_names) or NODE_TYPES
+        nodes = " or ".join(type_names[kind] for kind in talos_provider.NODE_KINDS if kind in type_names) or _NODE_TYPES
         raise CliError(f"{file} has no {nodes}, so it lacks the nodes' configs; {talos_provider.FROM_NODES}")
     try:
         return _add_vms(file, machines, resources, type_names) if adopt else machines

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Iterator
 
-from talos_stacks.machineconfig import Schematic
-from talos_stacks.platforms.bill import Part
-from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
-from talos_stacks.topology.platforms.scaleway.foundation import Foundation
-from talos_stacks.topology.platforms.scaleway.settings import BlockVolume
+lazy from talos_stacks.machineconfig import Schematic
+lazy from talos_stacks.platforms.bill import Part
+lazy from talos_stacks.topology import ScalewayNode, ScalewaySettings, Topology
+lazy from talos_stacks.topology.platforms.scaleway.foundation import Foundation
+lazy from talos_stacks.topology.platforms.scaleway.settings import BlockVolume
 
 _BLOCK_STORAGE = "Block Storage {}K"
 _OBJECT_STORAGE = "Object Storage"

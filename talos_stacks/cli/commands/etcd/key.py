@@ -3,7 +3,6 @@
 import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
-from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 lazy from talos_stacks.cli.options import Options, deployed_stack, selected_stack_ref
 lazy from talos_stacks.core.console.terminal import print_progress, print_result
 lazy from talos_stacks.engine import backend, labs
@@ -11,21 +10,22 @@ lazy from talos_stacks.engine.cluster.context import load_topology
 lazy from talos_stacks.engine.workspace.editing import set_cluster_value
 lazy from talos_stacks.lifecycle.snapshots import settings
 lazy from talos_stacks.project import is_simulated
+lazy from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
-_ABOUT = f"""Create a further age key for a stack's snapshots, and print its public half, the recipient. Unlike the
+_ABOUT = """Create a further age key for a stack's snapshots, and print its public half, the recipient. Unlike the
 key that every stack derives from its machine secrets, this one works without the Pulumi state.
 
 For a job that takes snapshots without the stack's secrets, add the recipient to `backup.recipients` in the stack file.
 
-The private half, the identity, is stored encrypted in the stack file as the secret {SNAPSHOT_IDENTITY_KEY}. If the key
+The private half, the identity, is stored encrypted in the stack file as the secret snapshotIdentity. If the key
 exists, its recipient is printed again.
 
 --rotate replaces the recipient with a new one, and keeps the old identity for older snapshots.
 Consider a second recipient whose identity is stored elsewhere, in case the passphrase is lost."""
-_EPILOG = f"""examples:
+_EPILOG = """examples:
   talos-stacks etcd key --stack prod
   talos-stacks etcd key --stack prod --rotate
-  talos-stacks pulumi config get {SNAPSHOT_IDENTITY_KEY} --stack prod  # print the identity, to keep a copy"""
+  talos-stacks pulumi config get snapshotIdentity --stack prod  # print the identity, to keep a copy"""
 
 
 @command("key", short_help="create or rotate a further snapshot key", help=_ABOUT, epilog=_EPILOG)

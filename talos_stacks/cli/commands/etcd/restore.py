@@ -10,7 +10,6 @@ import click
 from talos_stacks.cli.commands.etcd.decrypt import identity_option, read_identity
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, talosconfig_option, yes_option
 from talos_stacks.cli.options import Options, load_context
-from talos_stacks.engine.cluster.restore_checks import OPTION, RestoreBackup, RestoreCheckpoint, check_origin
 lazy from talos_stacks.cli.output.confirm import confirm
 lazy from talos_stacks.clients.talos import NotReady
 lazy from talos_stacks.clients.talos.pool import Addressable
@@ -18,6 +17,7 @@ lazy from talos_stacks.core.console.terminal import print_progress, print_result
 lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
 lazy from talos_stacks.engine.cluster.outages import CommandLock, warn_about_erased_disks
+lazy from talos_stacks.engine.cluster.restore_checks import RestoreBackup, RestoreCheckpoint, check_origin
 lazy from talos_stacks.engine.cluster.snapshots import own_keys
 lazy from talos_stacks.engine.configs.rendered_configs import prepare
 lazy from talos_stacks.findings import join_names
@@ -85,7 +85,9 @@ class RestoreOptions(Options):
 @click.argument("snapshot", help="a file or an s3:// URL, from `etcd snapshot` or from talosctl")
 @click.option("--lost", multiple=True, metavar="NAME", help="a control plane that is permanently lost; repeatable")
 @click.option("--discard-current", is_flag=True, help="restore although etcd works, to go back in time")
-@click.option(OPTION, is_flag=True, help="accept a snapshot whose CAs or etcd members are not this cluster's")
+@click.option(
+    "--from-other-cluster", is_flag=True, help="accept a snapshot whose CAs or etcd members are not this cluster's"
+)
 @identity_option
 @click.option("--skip-hash-check", is_flag=True, help="accept a database file copied from a node, which has no hash")
 @yes_option

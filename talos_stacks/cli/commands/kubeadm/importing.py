@@ -10,7 +10,6 @@ import click
 
 from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option
 from talos_stacks.migration.kubeadm.pki import CAS, CREATE_TOKEN, FILES, import_pki, pack
-from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 lazy from talos_stacks.cli.options import Options, selected_stack
 lazy from talos_stacks.core import limits
 lazy from talos_stacks.core.console import terminal_clock
@@ -23,9 +22,10 @@ lazy from talos_stacks.machinery.importing import SecretsImportError, describe_c
 lazy from talos_stacks.machinery.secrets import KEY_WITHOUT_CERTIFICATE, write_secrets_yaml
 lazy from talos_stacks.migration.kubeadm_inputs import read_pki_archive, read_pki_folder
 lazy from talos_stacks.project.texts import read_input
+lazy from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 _ABOUT = f"""Validate the CAs and keys of a kubeadm cluster, and store them encrypted in the stack file as the secret
-{MACHINE_SECRETS_KEY}. No key is printed.
+machineSecrets. No key is printed.
 
 The first `talos-stacks up` copies these machine secrets into the state; after that, you can remove the secret.
 Repeating an import changes nothing, and different machine secrets are never overwritten.

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import click
 
-from talos_stacks.cli.decorators import PATH, Decorator, combine
 from talos_stacks.cli.options import Options
-from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
 from talos_stacks.machinery.releases.versions import Version, read_version
-from talos_stacks.migration.kubeadm_inputs import STDIN
+lazy from talos_stacks.cli.decorators import PATH, Decorator, combine
+lazy from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
+lazy from talos_stacks.migration.kubeadm_inputs import STDIN
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -7,8 +7,7 @@ lazy from pathlib import Path
 import click
 
 from talos_stacks.cli.commands.kubeadm.options import KubeadmOptions, shared_options
-from talos_stacks.cli.decorators import PATH, command, new_stack_option, output_option
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.cli.decorators import PATH, PLATFORM, command, new_stack_option, output_option
 lazy from talos_stacks.cli.output.reports import counted, finding_json, location_json, print_written
 lazy from talos_stacks.core.console.terminal import print_json, print_lines
 lazy from talos_stacks.engine.workspace.editing import write_stack_files
@@ -59,7 +58,7 @@ exit codes:
 @new_stack_option
 @click.option(
     "--platform",
-    type=click.Choice(tuple(PLATFORMS)),
+    type=PLATFORM,
     help="the platform of the Talos nodes (default: left for you to fill in)",
 )
 @click.option("--out", type=PATH, metavar="DIR", help="the project to write to (default: write nothing)")

@@ -8,9 +8,8 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.decorators import PATH, command, extras_options, next_step_for, selected_extras
+from talos_stacks.cli.decorators import PATH, PLATFORM, command, extras_options, next_step_for, selected_extras
 from talos_stacks.cli.options import Options, resolve_project
-from talos_stacks.topology.platforms import PLATFORMS
 lazy from talos_stacks.cli.commands.discover import without_blanks
 lazy from talos_stacks.cli.commands.discover.nodes import Completion, records_by_node
 lazy from talos_stacks.cli.commands.new.discovery import Discovery
@@ -22,10 +21,10 @@ lazy from talos_stacks.cli.commands.new.questions import (
     build_cluster,
     error_lines,
     prompt,
-    questions,
     unaffected_keys,
     value_error,
 )
+lazy from talos_stacks.cli.commands.new.questions import questions as list_questions
 lazy from talos_stacks.cli.commands.new.second_stack import copy_stack
 lazy from talos_stacks.core.console.terminal import print_progress, print_result, warn, wrap
 lazy from talos_stacks.core.errors import CliError
@@ -40,6 +39,7 @@ lazy from talos_stacks.project import StackRef, is_project
 lazy from talos_stacks.project.environment import link_environment
 lazy from talos_stacks.project.write_files import write_all, write_inventory
 lazy from talos_stacks.topology import Topology
+lazy from talos_stacks.topology.platforms import PLATFORMS
 
 _ABOUT = """Create a project folder with everything that Pulumi needs to run a cluster, and its first stack file. In
 an existing project, add another stack file. The command asks for the values that --set does not give.
@@ -87,7 +87,7 @@ class NewOptions(Options):
     metavar="KEY=VALUE",
     help="set a value by its stack file key instead of being prompted for it; repeatable",
 )
-@click.option("--platform", type=click.Choice(tuple(PLATFORMS)), help="the platform that the nodes run on")
+@click.option("--platform", type=PLATFORM, help="the platform that the nodes run on")
 @click.option(
     "--discover",
     metavar="ADDRESSES",
@@ -196,7 +196,7 @@ def _collect_answers(options: NewOptions, folder: Path, discovery: Discovery) ->
 
 def _warn_of_unused(given: Answers, answers: Answers) -> None:
     """Warn about each value of --set that belongs to no question of this platform and position."""
-    asked = {question.key for question in questions(answers)}
+    asked = {question.key for question in list_questions(answers)}
     for key in sorted(given.keys() - asked):
         warn(f"--set {key} does not apply with the other answers, and is ignored; add it to the stack file")
 

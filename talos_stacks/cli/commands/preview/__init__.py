@@ -4,8 +4,8 @@ lazy from pathlib import Path
 
 import click
 
-from talos_stacks.cli.commands.preview import json_format, markdown, text
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, output_option, stack_option
+lazy from talos_stacks.cli.commands.preview import json_format, markdown, text
 lazy from talos_stacks.cli.commands.preview.all_stacks import SUBJECT, preview_all
 lazy from talos_stacks.cli.commands.preview.changes import preview_stack
 lazy from talos_stacks.cli.commands.preview.summary import Preview
@@ -13,7 +13,6 @@ lazy from talos_stacks.cli.options import Options, selected_stack
 lazy from talos_stacks.core.console.terminal import print_json, print_markup, print_result
 lazy from talos_stacks.core.errors import CliError
 
-_FORMATTERS = {"text": text.lines, "markdown": markdown.lines}
 _ABOUT = """Show what the next `up` will do, in the order of its rollout, without changing a node. This needs the
 Pulumi state and its passphrase or key.
 
@@ -76,8 +75,8 @@ def _preview(options: Options, *, refresh: bool, plans: Path | None) -> int:
     if options.output == "json":
         print_json(json_format.to_json(summary))
     else:
-        show = print_result if options.output == "text" else print_markup
-        for line in _FORMATTERS[options.output](summary):
+        show, lines = (print_result, text.lines) if options.output == "text" else (print_markup, markdown.lines)
+        for line in lines(summary):
             show(line)
     if summary.errors:
         return 1

@@ -5,8 +5,9 @@ lazy from pathlib import Path
 
 import click
 
-from talos_stacks.cli.commands.up.all_stacks import UpOptions, update_all
+from talos_stacks.cli.commands.up.options import UpOptions
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
+lazy from talos_stacks.cli.commands.up.all_stacks import update_all
 lazy from talos_stacks.cli.commands.up.options import deadline_environment, migrate_environment, start_deadline
 lazy from talos_stacks.cli.commands.up.planning import UpdateRequest, open_for_update
 lazy from talos_stacks.cli.commands.up.stack_update import update_stack

@@ -2,12 +2,10 @@
 
 import shlex
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
-from pathlib import Path
 
-from talos_stacks.cli.commands.up.options import TIME_LIMIT_REACHED, deadline_environment, start_deadline
+from talos_stacks.cli.commands.up.options import TIME_LIMIT_REACHED, UpOptions, deadline_environment, start_deadline
 from talos_stacks.cli.commands.up.order_gate import wait_for_predecessors
 from talos_stacks.cli.commands.up.planning import (
     PlannedUpdate,
@@ -19,7 +17,7 @@ from talos_stacks.cli.commands.up.planning import (
 )
 from talos_stacks.cli.commands.up.preparation import ask
 from talos_stacks.cli.commands.up.stack_update import apply_update, confirm_plan, require_unchanged, show_plans
-from talos_stacks.cli.options import Options, reject_with_all, resolve_project
+from talos_stacks.cli.options import reject_with_all, resolve_project
 from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.cli.output.reports import ErasureLists, format_erasures, leading_erasures
 from talos_stacks.core.console.entrypoint import INTERRUPTED
@@ -31,17 +29,6 @@ from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.stack_order import StackOrder
 from talos_stacks.findings import join_names
 from talos_stacks.project.environment import restore_environment
-
-
-@dataclass(frozen=True, kw_only=True)
-class UpOptions(Options):
-    plans: Path | None
-    refresh: bool
-    stop_after: str | None
-    verbose: bool
-    power_cycle: Sequence[str]
-    migrate: Sequence[str]
-    pulumi_options: Sequence[str]
 
 
 def update_all(options: UpOptions) -> int:

@@ -1,21 +1,24 @@
 """Pass `up --migrate` and `up --stop-after` to the program, which enforces them."""
 
 import os
-import time
 from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+lazy import time
 
-from talos_stacks.cli.output.progress.engine_output import is_time_limit
-from talos_stacks.cli.output.pulumi_run import UpdateResult
-from talos_stacks.core.console.entrypoint import INTERRUPTED
-from talos_stacks.core.errors import CliError
-from talos_stacks.core.internal_variables import DEADLINE
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.engine.stack_state import with_program_topology
-from talos_stacks.findings import did_you_mean
-from talos_stacks.lifecycle.rollout.order import STOP_AFTER, Deadline
-from talos_stacks.state.proxmox import MIGRATE
-from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.cli.options import Options
+lazy from talos_stacks.cli.output.progress.engine_output import is_time_limit
+lazy from talos_stacks.cli.output.pulumi_run import UpdateResult
+lazy from talos_stacks.core.console.entrypoint import INTERRUPTED
+lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.core.internal_variables import DEADLINE
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.engine.stack_state import with_program_topology
+lazy from talos_stacks.findings import did_you_mean
+lazy from talos_stacks.lifecycle.rollout.order import STOP_AFTER, Deadline
+lazy from talos_stacks.state.proxmox import MIGRATE
+lazy from talos_stacks.topology.platforms import PLATFORMS
 
 
 def migrate_environment(stack: StackFile, names: Sequence[str]) -> dict[str, str]:
@@ -59,3 +62,14 @@ def exit_code(result: UpdateResult) -> int:
     if result.code in (0, INTERRUPTED):
         return result.code
     return TIME_LIMIT_REACHED if is_time_limit(result.cause) else 1
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpOptions(Options):
+    plans: Path | None
+    refresh: bool
+    stop_after: str | None
+    verbose: bool
+    power_cycle: Sequence[str]
+    migrate: Sequence[str]
+    pulumi_options: Sequence[str]

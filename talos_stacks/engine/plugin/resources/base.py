@@ -15,6 +15,11 @@ Values = Mapping[str, Any]
 """Properties as plain Python values. ``lifecycle.unknown.UNKNOWN`` marks a value that is unknown in a preview."""
 
 
+# A dataclass evaluates its annotations, which would resolve the lazy imports.
+type _Credentials = Credentials
+type _ResetGuard = ResetGuard
+
+
 @dataclass(frozen=True)
 class Call:
     """The context of one resource operation.
@@ -32,7 +37,7 @@ class Call:
         reset_guard: What removes the nodes in the destroy of a bare-metal cluster.
     """
 
-    identity: Callable[[], Credentials]
+    identity: Callable[[], _Credentials]
     report: Callable[[str], None]
     keys: Mapping[str, str] = field(default_factory=dict, repr=False)
     cloud: str = field(default="", repr=False)
@@ -41,7 +46,7 @@ class Call:
     roster: Roster = field(default_factory=Roster)
     stack: str = ""
     warned: set[str] = field(default_factory=set)
-    reset_guard: ResetGuard | None = None
+    reset_guard: _ResetGuard | None = None
 
     @property
     def credentials(self) -> Credentials:
