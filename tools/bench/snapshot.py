@@ -98,7 +98,8 @@ class Downloads:
 
     def _run(self, *command: str) -> None:
         full = [*command, "--talosconfig", str(self._target.talosconfig)]
-        result = subprocess.run(full, cwd=ROOT, capture_output=True, text=True, check=False)
+        environment = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+        result = subprocess.run(full, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
         if result.returncode:
             raise CommandError(f"{' '.join(full)} exited with {result.returncode}:\n{result.stderr}")
 

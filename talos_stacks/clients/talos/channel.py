@@ -1,7 +1,7 @@
 """Extensions of grpclib: a channel that tracks its TCP connections, and bulk reads from a stream.
 
 Talos streams a snapshot as one 1 KiB message per HTTP/2 frame. h2 and grpclib spend tens of microseconds on each frame
-and each message, so ``FrameMerger`` and ``MessageSplitter`` handle them in bulk.
+and each message, so ``FrameMerger`` and ``DataDecoder`` handle them in bulk.
 
 grpclib has no public hooks for either, so this module uses its private attributes.
 """
@@ -9,6 +9,8 @@ grpclib has no public hooks for either, so this module uses its private attribut
 import asyncio
 import ssl
 import struct
+from itertools import groupby
+from operator import itemgetter
 from typing import Any
 
 from grpclib import client
@@ -18,6 +20,8 @@ from grpclib.encoding.base import StatusDetailsCodecBase
 from grpclib.exceptions import ProtocolError, StreamTerminatedError
 from grpclib.protocol import H2Protocol
 from h2.exceptions import H2Error
+
+from talos_stacks.clients.talos.gen.common_pb2 import Data
 
 MAX_FRAME = 1024 * 1024
 """The largest payload of a merged frame, in bytes."""
@@ -35,6 +39,18 @@ def data_frames(stream_id: int, payload: bytes) -> bytes:
     return b"".join(_FRAME_HEADER.pack(len(part) << 8, 0, stream_id) + part for part in parts)
 
 
+def _alike(data: bytes, start: int, body: int, end: int) -> tuple[list[bytes], int]:
+    """Return the body of a record and of those that follow it with the same header, and where the last one ends.
+
+    The loop over the records runs in C.
+    """
+    stride = end - start
+    whole = memoryview(data)[start : len(data) - (len(data) - start) % stride]
+    _, records = next(groupby(struct.iter_unpack(f"{body - start}s{end - body}s", whole), itemgetter(0)))
+    bodies = list(map(itemgetter(1), records))
+    return bodies, start + stride * len(bodies)
+
+
 class FrameMerger:
     """Merge consecutive DATA frames of one stream. Order, content and flow control accounting stay the same."""
 
@@ -47,11 +63,10 @@ class FrameMerger:
         frames: list[bytes] = []
         run: list[bytes] = []
         run_stream = start = 0
-        size, header_size, unpack = len(data), _FRAME_HEADER.size, _FRAME_HEADER.unpack_from
-        while (body := start + header_size) <= size:
-            length_and_type, flags, stream_id = unpack(data, start)
+        while (body := start + _FRAME_HEADER.size) <= len(data):
+            length_and_type, flags, stream_id = _FRAME_HEADER.unpack_from(data, start)
             end = body + (length_and_type >> 8)
-            if end > size:
+            if end > len(data):
                 break
             plain_data = not (length_and_type & 0xFF or flags)  # neither padded nor the end of its stream
             if run and not (plain_data and stream_id == run_stream):
@@ -59,37 +74,44 @@ class FrameMerger:
                 run.clear()
             if plain_data:
                 run_stream = stream_id
-                run.append(data[body:end])
+                payloads, end = _alike(data, start, body, end)
+                run += payloads
             else:
                 frames.append(data[start:end])
             start = end
-        frames.append(data_frames(run_stream, b"".join(run)))
+        if run:
+            frames.append(data_frames(run_stream, b"".join(run)))
         self._rest = data[start:]
         return b"".join(frames)
 
 
-class MessageSplitter:
-    """Split the body of a gRPC stream into serialized messages."""
+class DataDecoder:
+    """Extract a file from the body of a gRPC stream of ``Data`` messages."""
 
     def __init__(self) -> None:
         self._rest = b""
 
-    def feed(self, data: bytes) -> list[bytes]:
-        """Return the messages that are complete now, and keep an incomplete one. Raises FramingError."""
+    def feed(self, data: bytes) -> bytes:
+        """Return the content of the complete messages, and keep an incomplete one. Raises FramingError, DecodeError."""
         data = self._rest + data
-        messages = []
+        contents: list[bytes] = []
         start = 0
-        size, header_size, unpack = len(data), _MESSAGE_HEADER.size, _MESSAGE_HEADER.unpack_from
-        while (body := start + header_size) <= size:
-            compressed, length = unpack(data, start)
+        while (body := start + _MESSAGE_HEADER.size) <= len(data):
+            compressed, length = _MESSAGE_HEADER.unpack_from(data, start)
             if compressed or length > _MAX_MESSAGE:
                 raise FramingError(f"a message of {length} bytes is {'compressed' if compressed else 'too large'}")
-            if body + length > size:
+            if (end := body + length) > len(data):
                 break
-            start = body + length
-            messages.append(data[body:start])
+            message = data[body:end]
+            content = Data.FromString(message).bytes
+            if message == Data(bytes=content).SerializeToString():  # only a tag and a length precede the content
+                alike, start = _alike(data, start, end - len(content), end)
+                contents += alike
+            else:
+                contents.append(content)
+                start = end
         self._rest = data[start:]
-        return messages
+        return b"".join(contents)
 
     def finish(self) -> None:
         """Raise FramingError if the stream has ended inside a message."""

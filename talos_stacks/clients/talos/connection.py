@@ -10,7 +10,7 @@ from grpclib.client import ServiceMethod, Stream
 from grpclib.exceptions import GRPCError
 
 from talos_stacks.clients.talos import address_map, tls
-from talos_stacks.clients.talos.channel import TRANSPORT_ERRORS, BodyReader, FramingError, MessageSplitter
+from talos_stacks.clients.talos.channel import TRANSPORT_ERRORS, BodyReader, DataDecoder, FramingError
 from talos_stacks.clients.talos.errors import Code, RouteLostError, TalosError, describe_os_error
 from talos_stacks.clients.talos.gen.common_pb2 import Data, Metadata
 from talos_stacks.clients.talos.routes import RoutedChannel
@@ -132,12 +132,12 @@ class Connection:
                 await stream.recv_initial_metadata()
 
             await self._start(stream, start, timeout, method.name)
-            body, splitter = BodyReader(stream), MessageSplitter()
+            body, decoder = BodyReader(stream), DataDecoder()
             try:
                 while batch := await self._guarded(body.read, timeout):
-                    yield b"".join([Data.FromString(message).bytes for message in splitter.feed(batch)])
+                    yield decoder.feed(batch)
                 await self._guarded(stream.recv_trailing_metadata, timeout)
-                splitter.finish()
+                decoder.finish()
             except (FramingError, DecodeError) as error:
                 raise self.error(Code.INTERNAL, f"cannot decode the response: {error}") from None
 

@@ -41,9 +41,11 @@ class SnapshotVerifier:
     def write(self, chunk: bytes) -> None:
         self.size += len(chunk)
         self._first += chunk[: _MAGIC.stop - len(self._first)]
-        buffered = self._last + chunk
-        self._hash.update(buffered[:-_HASH])
-        self._last = buffered[-_HASH:]
+        if len(chunk) < _HASH:
+            chunk, self._last = self._last + chunk, b""
+        self._hash.update(self._last)
+        self._hash.update(memoryview(chunk)[:-_HASH])
+        self._last = chunk[-_HASH:]
 
     @property
     def sha256(self) -> str:

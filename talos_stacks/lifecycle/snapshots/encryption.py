@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import io
 import os
+import queue
 from collections.abc import AsyncIterator, Callable, Iterable
 from typing import Any, BinaryIO
 
@@ -14,6 +15,7 @@ from talos_stacks.lifecycle.snapshots.content import CaScanner, ClusterIdentity,
 from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotError
 
 _CHUNK = 256 * 1024  # bytes; each chunk costs a thread switch
+_BACKLOG = 4  # chunks that wait for their encryption
 _AGE = b"age-encryption.org/v1\n"
 _TRUNCATED = "the snapshot cannot be fully decrypted: it is truncated or corrupt; use another snapshot"
 
@@ -21,28 +23,51 @@ _TRUNCATED = "the snapshot cannot be fully decrypted: it is truncated or corrupt
 async def encrypt(chunks: AsyncIterator[bytes], recipients: Iterable[str], into: BinaryIO) -> SnapshotVerifier:
     """Encrypt a snapshot into a file, verify it, and return its size and hash. Raises SnapshotError."""
     parsed = settings.recipients(recipients)
-    reading, writing = os.pipe()  # pyrage pulls its input from a file
-    encrypting = asyncio.create_task(asyncio.to_thread(_encrypt, reading, into, parsed))
-    database = SnapshotVerifier()
+    backlog, database = queue.Queue[bytes](_BACKLOG), SnapshotVerifier()
+    encrypting = asyncio.create_task(asyncio.to_thread(_encrypt, backlog, database, into, parsed))
     try:
-        with os.fdopen(writing, "wb", buffering=0) as pipe:
-            async for chunk in chunks:
-                database.write(chunk)
-                await asyncio.to_thread(_write_all, pipe, chunk)
-    except BrokenPipeError:  # the encrypting thread has failed, and raises the cause below
+        async for chunk in chunks:
+            if backlog.full():
+                await asyncio.to_thread(backlog.put, chunk)
+            else:
+                backlog.put(chunk)
+    except queue.ShutDown:  # the encrypting thread has failed, and raises the cause below
         pass
     finally:
+        backlog.shutdown()
         await encrypting
     database.check_stream()
     return database
 
 
-def _encrypt(reading: int, into: BinaryIO, recipients: list[pyrage.x25519.Recipient]) -> None:
-    with os.fdopen(reading, "rb", buffering=_CHUNK) as pipe:
-        try:
-            pyrage.encrypt_io(pipe, into, recipients)  # type: ignore[arg-type]  # any file will do
-        except pyrage.EncryptError as error:
-            raise SnapshotError(f"cannot write the snapshot: {error}") from None
+def _encrypt(
+    backlog: queue.Queue[bytes], database: SnapshotVerifier, into: BinaryIO, recipients: list[pyrage.x25519.Recipient]
+) -> None:
+    try:
+        pyrage.encrypt_io(_VerifyingReader(backlog, database), into, recipients)  # type: ignore[arg-type]  # any file will do
+    except pyrage.EncryptError as error:
+        raise SnapshotError(f"cannot write the snapshot: {error}") from None
+    finally:
+        backlog.shutdown(immediate=True)
+
+
+class _VerifyingReader(io.BufferedIOBase):
+    """The file from which pyrage pulls the chunks of a queue, until that is shut down. Each passes the verifier."""
+
+    def __init__(self, backlog: queue.Queue[bytes], database: SnapshotVerifier) -> None:
+        self._backlog = backlog
+        self._database = database
+        self._current = io.BytesIO()
+
+    def read(self, size: int | None = -1) -> bytes:
+        while not (part := self._current.read(size)):
+            try:
+                chunk = self._backlog.get()
+            except queue.ShutDown:
+                break
+            self._database.write(chunk)
+            self._current = io.BytesIO(chunk)
+        return part
 
 
 def _write_all(pipe: BinaryIO, chunk: bytes) -> None:

@@ -1,12 +1,14 @@
 """Store snapshots in a folder or an S3 bucket. A file only appears under its name once it is complete."""
 
 import contextlib
+import io
+import os
 import tempfile
-from collections.abc import Iterable, Iterator
+from collections.abc import Buffer, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, override
 from urllib.parse import urlsplit
 
 lazy import obstore
@@ -73,6 +75,21 @@ _S3_HINT = "check the connection, backup.endpoint, backup.region, AWS_ACCESS_KEY
 _TRANSFER_HINT = "the transfer broke off repeatedly; check the connection and run the same command again"
 
 
+_WRITE_SIZE = 1024 * 1024
+
+
+class _WriteBehind(io.FileIO):
+    """A file whose data starts for the disk as soon as it is written, so that little is left for the final sync."""
+
+    @override
+    def write(self, data: Buffer, /) -> int:
+        size = super().write(data)
+        if hasattr(os, "posix_fadvise"):  # macOS lacks it
+            with contextlib.suppress(OSError):  # it is only advice
+                os.posix_fadvise(self.fileno(), self.tell() - size, size, os.POSIX_FADV_DONTNEED)
+        return size
+
+
 @dataclass(frozen=True)
 class SnapshotStorage:
     """A folder relative to ``base``, or ``s3://bucket/prefix`` at ``endpoint`` in ``region``.
@@ -112,14 +129,15 @@ class SnapshotStorage:
             with _translate_errors(self.to, "write"), replacing(self.base / self.to / name, mode=PRIVATE) as file:
                 if not self.is_default and name.endswith(".yaml"):  # A project ignores only the snapshots themselves.
                     keep_out_of_git(self.base / self.to / name)
-                yield file
+                with io.BufferedWriter(_WriteBehind(file.fileno(), "w", closefd=False), _WRITE_SIZE) as buffered:
+                    yield buffered
             return
         with tempfile.TemporaryFile() as file:
             yield file
             file.seek(0)
             store, prefix = self._bucket(self.to, upload_options())
             with _translate_errors(self.to, "write"):
-                _obstore().put(store, f"{prefix}/{name}".lstrip("/"), file, max_concurrency=UPLOAD_CONCURRENCY)
+                obstore.put(store, f"{prefix}/{name}".lstrip("/"), file, max_concurrency=UPLOAD_CONCURRENCY)
 
     def names(self) -> list[str]:
         if not self.to.startswith(S3):
@@ -128,7 +146,7 @@ class SnapshotStorage:
                 return [path.name for path in folder.iterdir()] if folder.exists() else []
         store, prefix = self._bucket(self.to, probe_options())
         with _translate_errors(self.to, "list"):
-            objects = _obstore().list_with_delimiter(store, prefix or None)["objects"]
+            objects = obstore.list_with_delimiter(store, prefix or None)["objects"]
         return [item["path"].rpartition("/")[2] for item in objects]
 
     def remove(self, names: Iterable[str]) -> None:
@@ -151,7 +169,7 @@ class SnapshotStorage:
         with tempfile.TemporaryFile() as file:
             store, key = self._bucket(source, download_options())
             with _translate_errors(source, "read"):
-                response = _obstore().get(store, key)
+                response = obstore.get(store, key)
             with _translate_errors(source, "read", _TRANSFER_HINT):
                 for chunk in response.stream():
                     file.write(chunk)
@@ -172,10 +190,6 @@ class SnapshotStorage:
             options = with_proxy_rules(options, self.endpoint)
             store = S3Store(parts.netloc, **options, **{name: value for name, value in location.items() if value})
         return store, parts.path.strip("/")
-
-
-def _obstore() -> Any:
-    return obstore
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""Merging HTTP/2 frames and splitting gRPC messages, however the network fragments the bytes."""
+"""Merging HTTP/2 frames and decoding gRPC messages, however the network fragments the bytes."""
 
 import itertools
 
@@ -7,7 +7,8 @@ from hyperframe.frame import DataFrame, Frame, PingFrame
 from hypothesis import given
 from hypothesis import strategies as st
 
-from talos_stacks.clients.talos.channel import MAX_FRAME, FrameMerger, FramingError, MessageSplitter
+from talos_stacks.clients.talos.channel import MAX_FRAME, DataDecoder, FrameMerger, FramingError
+from talos_stacks.clients.talos.gen.common_pb2 import Data, Metadata
 
 
 def parse(data):
@@ -38,10 +39,12 @@ def cut(data, positions):
 
 
 CUTS = st.lists(st.integers(0, 300), max_size=6)
+CONTENTS = st.binary(max_size=20) | st.binary(min_size=3, max_size=3)
+"""Neighbors often have the same length, because those are handled together."""
 FRAMES = st.just(PingFrame()) | st.builds(
     DataFrame,
     st.sampled_from([1, 3]),
-    st.binary(max_size=20),
+    CONTENTS,
     flags=st.sampled_from([(), (), ("END_STREAM",), ("PADDED",)]),
 )
 
@@ -58,12 +61,25 @@ def test_small_frames_become_frames_of_the_maximum_size():
     assert [len(frame.data) for frame in merged] == [MAX_FRAME, 1024]
 
 
-@given(st.lists(st.binary(max_size=20), max_size=12), CUTS)
-def test_splitting_returns_the_messages(messages, positions):
-    splitter = MessageSplitter()
-    body = b"".join(len(message).to_bytes(5) + message for message in messages)
-    assert [message for part in cut(body, positions) for message in splitter.feed(part)] == messages
-    splitter.finish()
+def framed(messages):
+    return b"".join(len(message).to_bytes(5) + message for message in messages)
+
+
+MESSAGES = st.builds(Data, bytes=CONTENTS, metadata=st.sampled_from([None, None, Metadata(hostname="a")]))
+
+
+@given(st.lists(MESSAGES, max_size=12), CUTS)
+def test_decoding_returns_the_content_of_the_messages(messages, positions):
+    decoder = DataDecoder()
+    body = framed(message.SerializeToString() for message in messages)
+    assert b"".join(map(decoder.feed, cut(body, positions))) == b"".join(message.bytes for message in messages)
+    decoder.finish()
+
+
+def test_metadata_after_the_content_is_not_taken_for_content():
+    metadata = Data(metadata=Metadata(hostname="a")).SerializeToString()
+    messages = [Data(bytes=content).SerializeToString() + metadata for content in (b"a", b"b")]
+    assert DataDecoder().feed(framed(messages)) == b"ab"
 
 
 @pytest.mark.parametrize(
@@ -71,7 +87,7 @@ def test_splitting_returns_the_messages(messages, positions):
     [(b"\1\0\0\0\1x", "compressed"), (b"\0\x7f\0\0\0", "too large"), (b"\0\0\0\0\2x", "ends inside a message")],
 )
 def test_unreadable_stream_is_rejected(body, error):
-    splitter = MessageSplitter()
+    decoder = DataDecoder()
     with pytest.raises(FramingError, match=error):
-        splitter.feed(body)
-        splitter.finish()
+        decoder.feed(body)
+        decoder.finish()

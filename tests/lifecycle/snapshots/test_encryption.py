@@ -34,7 +34,7 @@ async def decrypted(file: SnapshotFile) -> bytes:
     return b"".join([chunk async for chunk in file.chunks()])
 
 
-@pytest.mark.parametrize("size", [1, 31, 4096, 1 << 21])
+@pytest.mark.parametrize("size", [1, 31, 32, 33, 4096, 1 << 21])
 async def test_snapshot_round_trips_with_any_chunk_size(size: int) -> None:
     data, file = snapshot(4), io.BytesIO()
     database = await encrypt(pieces(data, size), [RECIPIENT], file)
@@ -132,7 +132,7 @@ async def test_full_disk_error_is_reported() -> None:
             raise OSError(28, "No space left on device")
 
     with pytest.raises(SnapshotError, match="No space left"):
-        await asyncio.wait_for(encrypt(pieces(SNAPSHOT), [RECIPIENT], Full()), 10)
+        await asyncio.wait_for(encrypt(pieces(SNAPSHOT, 4096), [RECIPIENT], Full()), 10)
 
 
 async def test_closing_the_stream_early_stops_decryption() -> None:
