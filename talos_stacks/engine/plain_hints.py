@@ -8,7 +8,7 @@ from talos_stacks.core.environment import StackName, use_organization
 from talos_stacks.core.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
 from talos_stacks.engine.flags import STACK_FLAGS
 from talos_stacks.engine.tools.shims import is_on_users_path, scripts_folder
-lazy from talos_stacks.engine.invocation import invocations, option_values
+lazy from talos_stacks.engine import invocation
 
 _UP = re.compile(r"(?<!the command `)talos-stacks up(?![\w-]| --all)")
 """A message says "the command `talos-stacks up`" where ``pulumi up`` would not do."""
@@ -37,7 +37,7 @@ def _has_only_pulumi(stack: str) -> bool:
     """Return whether Pulumi runs this process for a user who can type ``pulumi``, but not ``talos-stacks``."""
     if os.environ.get(LAB_PREFIX) or is_on_users_path("talos-stacks"):
         return False
-    return is_on_users_path("pulumi") and bool(invocations(stack))
+    return is_on_users_path("pulumi") and bool(invocation.invocations(stack))
 
 
 def _for_plain_pulumi(text: str) -> str:
@@ -53,7 +53,7 @@ def _for_plain_pulumi(text: str) -> str:
 
 def _find_name(stack: str, selected: StackName) -> StackName:
     """Return the stack's name as Pulumi got it. A provider has no other source for the organization."""
-    for name in (*map(StackName.parse, option_values(*STACK_FLAGS)), selected):
+    for name in (*map(StackName.parse, invocation.option_values(*STACK_FLAGS)), selected):
         if name.stack == stack:
             return name
     return StackName(stack)

@@ -46,7 +46,7 @@ def cloud(checkout, bundle, tmp_path, monkeypatch):
     )
     state = replace(state, nodes=nodes, memberships=frozenset(nodes), is_bootstrapped=True)
     monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: state)
-    monkeypatch.setattr("talos_stacks.engine.backend.pulumi_stack", lambda _: cloud.stack)
+    monkeypatch.setattr("talos_stacks.engine.cluster.node_ports.pulumi_stack", lambda _: cloud.stack)
     monkeypatch.setattr("talos_stacks.engine.cluster.node_ports.demands_certificate", AsyncMock(return_value=False))
     cloud.at_calls = []
 

@@ -289,7 +289,7 @@ def test_program_rejects_a_credential_that_cannot_see_the_machines(scene, monkey
 def test_program_checks_the_new_identity_and_only_warns_without_an_answer(scene, monkeypatch):
     scene.replace()
     find = AsyncMock(return_value=credential_access.AccessProblem("no answer", is_denied=False))
-    monkeypatch.setattr(credential_access, "find_access_problem", find)
+    monkeypatch.setattr("talos_stacks.components.state.guards.find_access_problem", find)
     monkeypatch.setattr(pulumi.log, "warn", warn := Mock())
     scene.deployment.preview(scene.cluster)
     checked = reveal(find.call_args.args[0].only("pulumi:providers:openstack").inputs)

@@ -176,7 +176,7 @@ def older_stack(checkout):
 def machines(checkout, monkeypatch):
     """A scan finds one machine, and a sign-in succeeds."""
     issued = IssuedCredentials("production", "os:operator", [], [], {}, datetime.now(UTC))
-    monkeypatch.setattr("talos_stacks.cli.commands.discover.scan", lambda *_: Scan([machine(21)], []))
+    monkeypatch.setattr("talos_stacks.cli.commands.discover.scan_targets", lambda *_: Scan([machine(21)], []))
     monkeypatch.setattr("talos_stacks.cli.commands.login.Kubectl", lambda *_: None)
     monkeypatch.setattr("talos_stacks.cli.commands.login.fetch_credentials", lambda *_: issued)
 

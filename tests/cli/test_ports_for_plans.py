@@ -12,13 +12,11 @@ from talos_stacks.cli.commands.up import order_gate, preparation
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import OPEN_PORTS
-from talos_stacks.engine import lock_holders
 from talos_stacks.engine.backend import History
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack_file import read
-from talos_stacks.engine.status import cluster_problems
 from talos_stacks.engine.workspace.stack_order import StackOrder
 from talos_stacks.state.report import FoundWork, ProgramReport
 from talos_stacks.state.update_records import BEGUN, FINISHED
@@ -66,7 +64,7 @@ def cloud(checkout, fake_pulumi, tmp_path, monkeypatch):
 
     monkeypatch.setattr(Launch, "capture", capture)
     monkeypatch.setattr(Launch, "run", lambda launch: capture(launch).returncode)
-    for module in ("engine.cluster.unfinished", "cli.commands.up.planning"):
+    for module in ("cli.commands.preview.changes", "cli.commands.up.planning"):
         monkeypatch.setattr(f"talos_stacks.{module}.wait_for_unfinished_nodes", look)
     monkeypatch.setattr(changes.StackState, "decrypt_if_possible", lambda _: True)
     fake_updates(monkeypatch)
@@ -111,7 +109,9 @@ def test_up_asks_the_nodes_before_its_question(end, seen, cloud, run, monkeypatc
 
 
 def test_plan_warns_of_a_lock(cloud, run, monkeypatch):
-    monkeypatch.setattr(lock_holders, "current_holders", lambda *_, **__: [LockHolder("runner", 1, "ci@runner")])
+    monkeypatch.setattr(
+        "talos_stacks.engine.backend.current_holders", lambda *_, **__: [LockHolder("runner", 1, "ci@runner")]
+    )
     code, out, err = run(*PLAN)
     assert code != 1 and "warning: small is locked (ci@runner)" in out + err
 
@@ -137,7 +137,7 @@ def test_canary_that_breaks_during_its_soak_stops_the_next_stack(cloud, checkout
     monkeypatch.setattr(order_gate, "time", SimpleNamespace(time=lambda: sum(naps), sleep=naps.append))
     monkeypatch.setattr(order_gate, "read_each", read_each)
     monkeypatch.setattr(History, "read", lambda _: History())
-    monkeypatch.setattr(cluster_problems, "find_problems", find_problems)
+    monkeypatch.setattr("talos_stacks.cli.commands.up.order_gate.find_problems", find_problems)
     with pytest.raises(CliError, match=r"prod was not changed.*\nsmall-worker is down"):
         order_gate.wait_for_predecessors(StackOrder.read(checkout), "prod")
     assert cloud.seen == [ALL_PORTS] * 4

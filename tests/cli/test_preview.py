@@ -112,7 +112,7 @@ def nodes(fake_nodes: FakeNodes, monkeypatch: pytest.MonkeyPatch) -> FakeNodes:
 )
 def test_preview_asks_for_takeovers_if_the_update_applies_own_manifests(nodes, monkeypatch, own, syncs, asks):
     query = AsyncMock(return_value=["manifest cni is taken over by Flux"])
-    monkeypatch.setattr("talos_stacks.lifecycle.manifests.apply.describe_takeovers", query)
+    monkeypatch.setattr("talos_stacks.cli.commands.preview.node_queries.describe_takeovers", query)
     stack = read("lab", nodes.checkout)
     inputs = Manifests((NodeRef("cp1", "127.0.10.11"),), own, 60).properties()
     state = replace(nodes.state(stack), manifests_resource=StateResource.of({"inputs": inputs}))

@@ -150,7 +150,7 @@ def test_erasures_are_those_of_the_state_that_the_refresh_has_saved(run, updates
 
     store(fake_pulumi, FAILED)
     run(*PLAN)
-    monkeypatch.setattr("talos_stacks.engine.credentials.store_credentials", store_credentials)
+    monkeypatch.setattr("talos_stacks.engine.update_preview.store_credentials", store_credentials)
     code, _, err = run(*APPLY)
     assert (code, updates.options) == (1, []) and "w-2" in err
 

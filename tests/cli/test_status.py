@@ -179,7 +179,7 @@ async def test_retiring_and_unlisted_nodes_are_reported(
 
 async def test_staged_config_is_distinguished_from_manual_edit(commands: Commands, monkeypatch) -> None:
     holders = []
-    monkeypatch.setattr("talos_stacks.engine.lock_holders.current_holders", lambda _: holders)
+    monkeypatch.setattr("talos_stacks.engine.backend.current_holders", lambda _: holders)
     lab = commands.lab
     changed = lab.configuration("w1", "worker", SYSCTL, vip=True)
     await lab.apply(lab.named("w1"), changed, mode=ApplyConfigurationRequest.STAGED)
@@ -230,6 +230,13 @@ async def test_reader_role_sees_everything_but_machine_configs(
     assert result["findings"] == [] and result["cluster"]["endpointAnswers"] is None
     _, out, _ = await commands.run("status", "--talosconfig", str(reader))
     assert "was not checked, so Nodes are unknown: only the role os:admin" in out and "is unreachable" not in out
+
+
+async def test_check_that_the_role_may_not_run_is_a_note(commands: Commands) -> None:
+    note = "the check of the manifests did not run on cp1, cp2 and cp3, because it needs the role os:admin"
+    reader = await commands.write_talosconfig()
+    assert note in (await commands.json("status", "--talosconfig", str(reader), code=2))["notes"]
+    assert note not in (await commands.json("status", code=2))["notes"]
 
 
 @pytest.mark.parametrize(

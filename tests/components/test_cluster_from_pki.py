@@ -145,7 +145,7 @@ def test_machine_that_was_never_in_a_cluster_is_not_announced_as_erased(is_boots
     [({}, None, True), ({"is_from_pki": False}, None, False), ({"kubeconfig": ("", "")}, None, False), ({}, 1, False)],
 )
 async def test_only_the_first_update_of_an_empty_cluster_binds_the_group(changes, recovery, is_bound, monkeypatch):
-    monkeypatch.setattr(kubeadm_admins, "bind_kubeadm_admins", bind := AsyncMock())
+    monkeypatch.setattr("talos_stacks.components.bring_up_steps.bind_kubeadm_admins", bind := AsyncMock())
     for name in (
         "components.bring_up_steps.wait_for_first_manifests",
         "lifecycle.rollout.usable_cluster.wait_until_usable",

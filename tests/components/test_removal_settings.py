@@ -7,9 +7,9 @@ import pytest
 from talos_stacks.components.resources.node import _membership, removal_config
 
 from talos_stacks.core import tokens
+from talos_stacks.engine.plugin.resources import nodes
 from talos_stacks.engine.plugin.resources.base import Call
 from talos_stacks.engine.plugin.resources.nodes import MembershipResource
-from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
 from tests.components.options import cluster
@@ -44,18 +44,18 @@ def state_of(deployed, **provider):
 @pytest.mark.parametrize("retires", [True, False])
 @pytest.mark.parametrize(("old", "new"), [({}, ROLLOUT), (ROLLOUT, {})])
 async def test_removal_uses_the_current_settings(monkeypatch, old, new, retires):
-    monkeypatch.setattr(run, "remove_node", AsyncMock())
+    monkeypatch.setattr(nodes, "remove_node", AsyncMock())
     config = removal_config(topology(new, retire=retires), state_of(topology(old)), [] if retires else [WORKER])
     await MembershipResource().delete(stored(topology(old)), Call(lambda: None, print, removal=json.loads(config)))
-    assert run.remove_node.call_args.args[0].properties() == stored(topology(new))
+    assert nodes.remove_node.call_args.args[0].properties() == stored(topology(new))
 
 
 @pytest.mark.parametrize(("old", "new"), [({}, NO_DELAY), (NO_DELAY, {})])
 async def test_removal_uses_a_setting_whose_default_is_not_stored(monkeypatch, old, new):
-    monkeypatch.setattr(run, "remove_node", AsyncMock())
+    monkeypatch.setattr(nodes, "remove_node", AsyncMock())
     config = removal_config(topology(new, retire=True), state_of(topology(old)), [])
     await MembershipResource().delete(stored(topology(old)), Call(lambda: None, print, removal=json.loads(config)))
-    assert run.remove_node.call_args.args[0].load_balancer_delay == topology(new).rollout.drain.load_balancer_delay
+    assert nodes.remove_node.call_args.args[0].load_balancer_delay == topology(new).rollout.drain.load_balancer_delay
 
 
 def test_provider_changes_only_for_a_removal_with_other_settings():
@@ -66,9 +66,9 @@ def test_provider_changes_only_for_a_removal_with_other_settings():
 
 
 async def test_only_the_server_that_asks_for_it_powers_off(monkeypatch):
-    monkeypatch.setattr(run, "remove_node", AsyncMock())
+    monkeypatch.setattr(nodes, "remove_node", AsyncMock())
     config = removal_config(topology(retire=True, bmc=BMC), state_of(topology()), [])
     for name in (WORKER, "lab-worker-01"):
         state = stored(topology()) | {"node": name}
         await MembershipResource().delete(state, Call(lambda: None, print, removal=json.loads(config)))
-        assert run.remove_node.call_args.args[0].reboot == (name != WORKER)
+        assert nodes.remove_node.call_args.args[0].reboot == (name != WORKER)

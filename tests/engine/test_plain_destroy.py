@@ -272,7 +272,8 @@ async def test_provider_skips_drains_only_in_a_destroy_that_has_passed(monkeypat
     monkeypatch.setattr(os, "environ", {})
     monkeypatch.setattr(invocation, "_invocations_of", lambda _: [invocation.Invocation([operation], None)])
     monkeypatch.setattr(
-        plain, "check_destroy", Mock(side_effect=error, return_value=Mock(warnings=[], answering=["w-1"]))
+        "talos_stacks.engine.plugin.server.check_destroy",
+        Mock(side_effect=error, return_value=Mock(warnings=[], answering=["w-1"])),
     )
     request, context = ConfigureRequest(urn=PROVIDER["urn"], args={"ca": "certificate"}), AsyncMock()
     await Servicer([], "", Plugin(Mock()), "").Configure(request, context)

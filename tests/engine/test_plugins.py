@@ -116,7 +116,7 @@ def test_every_way_to_run_pulumi_installs_the_plugins_and_stops_its_downloads(wa
     else:
         monkeypatch.setattr(command, "ensure_tool", lambda *_: fake)
         monkeypatch.setattr(command, "require_unlocked", lambda _: None)
-        monkeypatch.setattr("talos_stacks.engine.credentials.store_credentials", lambda _: [])
+        monkeypatch.setattr(command, "store_credentials", lambda _: [])
         command.main(["import", "--stack", "prod"])
     assert all(map(is_verified, PLUGINS))
     assert fake.with_suffix(".log").read_text().splitlines()[-1] == "import true"

@@ -23,7 +23,7 @@ def booted(monkeypatch: pytest.MonkeyPatch) -> list[DiscoveredMachine]:
     machines: list[DiscoveredMachine] = []
     for module in ("discover", "new.discovery"):
         monkeypatch.setattr(
-            f"talos_stacks.cli.commands.{module}.scan",
+            f"talos_stacks.cli.commands.{module}.scan_targets",
             lambda targets, *_: Scan([it for it in machines if it.address in targets], []),
         )
     return machines

@@ -108,7 +108,7 @@ def test_snapshot_for_another_key_needs_its_identity(project):
 
 def test_snapshot_in_a_bucket_is_read_from_the_stacks_endpoint(project, monkeypatch):
     store = Mock(side_effect=OSError("unreachable"))
-    monkeypatch.setattr("obstore.store.S3Store", store)
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.storage.S3Store", store)
     project.stack["backup"] |= {"to": "s3://backups/demo", "endpoint": "https://s3.example.net"}
     project.rejection(*FORCED, source="s3://backups/demo/snapshot.db")
     assert store.call_args.kwargs["endpoint"] == "https://s3.example.net"

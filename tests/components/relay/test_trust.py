@@ -16,7 +16,7 @@ from tests.e2e.support.small import small_cluster
 
 NODE = load(small_cluster("bare-metal")).nodes[-1]
 IMPORT = {"secrets": {"importFrom": "machineSecrets"}}
-QUERY = "talos_stacks.lifecycle.node.open_records.nodes_by_address"
+QUERY = "talos_stacks.components.relay.trust.nodes_by_address"
 MOVED = {NODE.name: AppliedConfig("urn", "10.30.0.99", "", resource=StateResource.of({}))}
 FROM_SNAPSHOT = IMPORT | {"bootstrap": {"recoverFrom": "a.db"}}
 

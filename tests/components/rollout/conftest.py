@@ -19,7 +19,7 @@ def hooks_without_engine(monkeypatch):
 async def probe(hooks_without_engine, monkeypatch, tmp_path):
     """A fake probe. Hooks can be created without a Pulumi engine while it is in use."""
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))  # All clusters here have one CA, and would share a lock.
-    for gate in ("gates.HardwareGate", "effect_gate.EffectGate"):  # they query nodes, and have tests of their own
+    for gate in ("gates.HardwareGate", "gates.EffectGate"):  # they query nodes, and have tests of their own
         monkeypatch.setattr(f"talos_stacks.components.rollout.{gate}", lambda *_: AsyncMock())
     preparation = "talos_stacks.components.rollout.preparation.Preparation"
     monkeypatch.setattr(f"{preparation}.interrupted", AsyncMock(return_value=[]))  # It reads the Nodes.

@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout import etcd_backup, migration_checks, migration_gates
+from talos_stacks.components.rollout import etcd_backup, migration_gates
 from talos_stacks.components.rollout.context import RolloutContext
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.rollout.migration_gates import MigrationGates
@@ -76,7 +76,7 @@ async def test_preflight_and_snapshot_run_once_per_update(monkeypatch):
     async def back_up_etcd(*_, before):
         steps.append(f"snapshot before the {before}")
 
-    monkeypatch.setattr(migration_checks, "require_preflight", require_preflight)
+    monkeypatch.setattr("talos_stacks.components.rollout.migration_gates.require_preflight", require_preflight)
     monkeypatch.setattr(migration_gates, "back_up_etcd", back_up_etcd)
     topology = load(valid("kubeadm"))
     gates = MigrationGates(
@@ -96,7 +96,9 @@ def memory(empty_memory, topology, tmp_path, monkeypatch):
     """The kubeadm cluster, which passes the preflight."""
     for node in topology.kubeadm.nodes:
         empty_memory.add(node.name, node.role, node.address, has_talos=False)
-    monkeypatch.setattr(migration_checks, "require_preflight", lambda *_: contextlib.nullcontext())
+    monkeypatch.setattr(
+        "talos_stacks.components.rollout.migration_gates.require_preflight", lambda *_: contextlib.nullcontext()
+    )
     monkeypatch.setattr(MigrationGates, "successors", MagicMock(wait_for_earlier=AsyncMock()))
     monkeypatch.setattr(MigrationGates, "_prepare_step", AsyncMock())
     empty_memory.etcd.snapshot = snapshot(1)

@@ -32,7 +32,7 @@ class FakeCluster:
         monkeypatch.setattr(etcd, "wait_for_quorum_check", self._check_quorum)
         monkeypatch.setattr(upgrade_preflight, "pull_installers", self._pull_installers)
         monkeypatch.setattr(upgrade_preflight, "back_up_etcd", self._back_up_etcd)
-        monkeypatch.setattr(open_records, "read_open_records", self._read_records)
+        monkeypatch.setattr("talos_stacks.components.rollout.upgrade_preflight.read_open_records", self._read_records)
 
     async def _read_records(self, nodes, *_):
         drained = [node.name for node in nodes if str(node.address) in self.interrupted_addresses]

@@ -17,7 +17,6 @@ from talos_stacks import Cluster, ClusterArgs
 from talos_stacks.clients.talos import address_map, tls
 from talos_stacks.machinery.pem import read_key
 from talos_stacks.machinery.pki import generate_kubernetes_ca, issue_certificate, subject_name
-from talos_stacks.migration import running_cluster
 from talos_stacks.migration.running_cluster import RunningCluster
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
@@ -87,7 +86,9 @@ async def check(changes, *, authority=None, state=NEW):
 
 def listing(monkeypatch, *addresses, problem=""):
     cluster = RunningCluster("url", [Mock(addresses=[address]) for address in addresses], problem)
-    monkeypatch.setattr(running_cluster, "find_running_cluster", AsyncMock(return_value=cluster))
+    monkeypatch.setattr(
+        "talos_stacks.components.update.new_cluster.find_running_cluster", AsyncMock(return_value=cluster)
+    )
 
 
 @pytest.mark.parametrize("preview", [True, False])

@@ -88,7 +88,7 @@ async def test_only_the_inputs_of_the_last_whole_update_need_no_other(difference
     monkeypatch.setattr("sys.argv", [str(shutil.copy(DATA / "__main__.py", tmp_path))])
     monkeypatch.setattr(report, "current_program", lambda: program)
     monkeypatch.setattr(report, "is_partial_update", lambda _: difference == "partial update")
-    monkeypatch.setattr("talos_stacks.lifecycle.updates.settled.is_settled", AsyncMock(return_value=True))
+    monkeypatch.setattr("talos_stacks.components.update.report.is_settled", AsyncMock(return_value=True))
 
     async def run(*, is_preview):
         monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: is_preview)

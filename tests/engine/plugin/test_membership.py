@@ -14,7 +14,6 @@ from talos_stacks.engine.plugin.resources.base import Call, Values
 from talos_stacks.engine.plugin.resources.nodes import DepartureResource, MembershipResource
 from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef
-from talos_stacks.lifecycle.node_removal import run
 from talos_stacks.lifecycle.node_removal.order import machine_turn
 from talos_stacks.lifecycle.node_removal.spec import Membership
 from talos_stacks.state.erasures import erasure_key
@@ -37,7 +36,7 @@ def used(monkeypatch: pytest.MonkeyPatch) -> list[Any]:
     async def end(membership: Membership, *_: object) -> None:
         recorded.extend(membership.control_planes)
 
-    monkeypatch.setattr(run, "remove_node", end)
+    monkeypatch.setattr("talos_stacks.engine.plugin.resources.nodes.remove_node", end)
     return recorded
 
 
@@ -112,8 +111,8 @@ async def retire(monkeypatch: pytest.MonkeyPatch, *, down: str = "", failing: st
     async def is_up(membership: Membership, _: object) -> bool:
         return membership.machine.name != down
 
-    monkeypatch.setattr(run, "remove_node", remove)
-    monkeypatch.setattr(run, "is_up", is_up)
+    monkeypatch.setattr("talos_stacks.engine.plugin.resources.nodes.remove_node", remove)
+    monkeypatch.setattr("talos_stacks.engine.plugin.resources.nodes.is_up", is_up)
     resource = MembershipResource()
     assert not resource.diff(properties(NEW, NEW), {**properties(NEW, NEW), "retiring": order}).changes
     deletions = (resource.delete(properties({"node": name, "address": name}, NEW), call()) for name in reversed(order))

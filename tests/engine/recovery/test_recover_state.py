@@ -141,7 +141,7 @@ def test_possible_orphan_stays_pending_unless_the_platform_accepts_the_credentia
 
 @pytest.mark.parametrize("code", [0, 1])
 def test_stack_is_ready_only_once_its_leftover_ports_are_closed(pulumi, code, monkeypatch, capsys):
-    monkeypatch.setattr("talos_stacks.engine.ports.port_access.close_leftover_ports", lambda _: code)
+    monkeypatch.setattr("talos_stacks.engine.recovery.close_leftover_ports", lambda _: code)
     assert run(pulumi.stack, force=False, restore="", recover_nodes=lambda: ["uncordoned w-1"]) == code
     action, *verdict = capsys.readouterr().out.splitlines()
     assert (action, len(verdict)) == ("uncordoned w-1", 1 - code)

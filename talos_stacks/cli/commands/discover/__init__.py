@@ -22,7 +22,7 @@ lazy from talos_stacks.cli.commands.discover.nodes import (
     records_by_node,
     without_other_machines,
 )
-lazy from talos_stacks.cli.commands.discover.scan import Scan, boot_new_servers, parse_targets, scan
+lazy from talos_stacks.cli.commands.discover.scan import Scan, boot_new_servers, parse_targets, scan_targets
 lazy from talos_stacks.cli.commands.discover.settings import ask_for_disk
 lazy from talos_stacks.clients.talos import Credentials
 lazy from talos_stacks.core.console.terminal import print_progress, print_result, print_verbatim, warn
@@ -127,7 +127,7 @@ def run(options: DiscoverOptions) -> int:
         targets = dict.fromkeys(reversed(first.values()), True)
     if not targets:
         raise CliError("there is nothing to read; name an address or a subnet, such as 192.168.1.0/24")
-    found = scan(targets, nodes, partial(_credentials, options, stack)) if stack else scan(targets)
+    found = scan_targets(targets, nodes, partial(_credentials, options, stack)) if stack else scan_targets(targets)
     if options.output == "json":
         print_verbatim(json.dumps(_report(found, nodes), indent=2))  # in ASCII, so no text controls a terminal
     elif found.machines:

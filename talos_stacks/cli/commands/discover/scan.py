@@ -113,7 +113,7 @@ class Scan:
     unread: list[Unread]
 
 
-def scan(
+def scan_targets(
     targets: Mapping[str, bool], nodes: Collection[str] = (), credentials: Callable[[], Sequence[Credentials]] = tuple
 ) -> Scan:
     """Read the machines without credentials, and then the configured ones that are among ``nodes`` with them.

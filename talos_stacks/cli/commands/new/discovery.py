@@ -7,7 +7,7 @@ from typing import Any
 from talos_stacks.cli.commands.discover import patched_roles
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, format_machines
 from talos_stacks.cli.commands.discover.nodes import Completion, complete
-from talos_stacks.cli.commands.discover.scan import parse_targets, scan
+from talos_stacks.cli.commands.discover.scan import parse_targets, scan_targets
 from talos_stacks.cli.commands.discover.settings import ask_for_disk
 from talos_stacks.cli.commands.new.questions import FOUND, FOUND_GATEWAYS, FOUND_SUBNETS
 from talos_stacks.core.console.terminal import print_progress
@@ -26,7 +26,7 @@ class Discovery:
 
     def read(self, targets: str) -> dict[str, str]:
         """Read and show the machines, and return them as answers. Raises CliError if there is none."""
-        machines = scan(parse_targets([targets])).machines
+        machines = scan_targets(parse_targets([targets])).machines
         if not machines:
             hint = with_local_network_hint("boot the machines from a Talos ISO")
             raise CliError(f"no machine in {targets} is in maintenance mode; {hint}")

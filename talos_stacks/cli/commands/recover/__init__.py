@@ -7,7 +7,7 @@ import click
 
 from talos_stacks.cli.decorators import PATH, SINGLE_STACK, command, stack_option, yes_option
 lazy from talos_stacks.cli.commands.recover import vms
-lazy from talos_stacks.cli.commands.recover.rebuild import rebuild
+lazy from talos_stacks.cli.commands.recover.rebuild import rebuild as rebuild_state
 lazy from talos_stacks.cli.options import Options, deployed_stack, load_context, selected_stack_ref
 lazy from talos_stacks.core.console.terminal import warn
 lazy from talos_stacks.core.errors import CliError
@@ -86,7 +86,7 @@ def run(
         return recovery.run(target, force, restore, lambda: _uncordon(options, target), may_leave_orphans=leave_orphans)
     if restore:
         raise CliError("--restore uses a backup, and --talosconfig rebuilds the state without one; pass only one")
-    return rebuild(target, options, options.talosconfig, force=force)
+    return rebuild_state(target, options, options.talosconfig, force=force)
 
 
 def _uncordon(options: Options, target: PulumiStack) -> list[str]:
