@@ -1,5 +1,6 @@
 """Turn a cluster's observed state into table rows, findings and pending changes."""
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
@@ -139,6 +140,7 @@ class Status:
             () if desired.is_opaque else pending,
             (
                 *notes,
+                *_withheld_notes(observed),
                 *([_NOT_COMPARED] if desired.is_opaque else ()),
                 *_held_notes(desired, observed),
                 *(str(record) for record in combine_per_node(observed.open_records) if record.is_held),
@@ -203,6 +205,15 @@ def _program_findings(desired: DesiredState, pending: Iterable[str]) -> Iterator
         yield from (f"the topology of the last update still needs this: {line}" for line in pending)
         if desired.resources and has_unfinished_update(desired.resources):
             yield "the last update has not finished; `talos-stacks preview` shows what is left"
+
+
+def _withheld_notes(observed: ClusterObservation) -> Iterator[str]:
+    nodes = defaultdict[str, list[str]](list)
+    for name, inspection in observed.inspections.items():
+        for effect in inspection.withheld:
+            nodes[effect].append(name)
+    for effect, names in nodes.items():
+        yield f"the check of the {effect} did not run on {join_names(names)}, because it needs the role os:admin"
 
 
 def _secure_boot_notes(observed: ClusterObservation) -> Iterator[str]:

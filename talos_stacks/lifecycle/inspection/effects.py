@@ -134,15 +134,8 @@ async def probe_extension_services(running: RunningNode) -> AsyncIterator[Fault]
 
 
 async def probe_manifests(running: RunningNode) -> AsyncIterator[Fault]:
-    """Require a control plane to have loaded and applied its manifests, as far as the role may read them."""
-    try:
-        faults = await manifest_faults(running.client) if running.node.is_controlplane else []
-    except TalosError as error:
-        # From 1.15, Talos withholds the manifests from the roles from which it withholds the config.
-        if error.code is Code.PERMISSION_DENIED and not running.config.documents:
-            return
-        raise
-    for unmet in faults:
+    """Require a control plane to have loaded and applied its manifests."""
+    for unmet in await manifest_faults(running.client) if running.node.is_controlplane else ():
         yield Fault("manifests", unmet.seen, unmet.hint, unmet.seen)
 
 
@@ -270,6 +263,8 @@ class Inspection:
 
     faults: dict[str, list[Fault]]
     unknown: dict[str, str]
+    withheld: list[str] = field(default_factory=list)
+    """The effects that Talos does not show to a role that may not read the config, such as the manifests from 1.15."""
 
     @property
     def all_faults(self) -> list[Fault]:
@@ -292,7 +287,10 @@ async def inspect_node(running: RunningNode, effects: Iterable[Effect] = PROBED)
         try:
             faults = [fault async for fault in effect.probe(running)] if effect.probe else []
         except (TalosError, NotReady) as error:
-            inspection.unknown[effect.name] = str(error)
+            if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED and not running.config.documents:
+                inspection.withheld.append(effect.name)
+            else:
+                inspection.unknown[effect.name] = str(error)
         else:
             inspection.faults[effect.name] = without_waived(running.topology, running.node, faults)
     return inspection
