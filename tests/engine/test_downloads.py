@@ -128,14 +128,13 @@ def test_versitygw_is_downloaded(mirror, tmp_path):
     assert "released" in ensure_tool(unpinned(VERSITYGW, tmp_path)).parts
 
 
-def test_pinned_checksum_overrules_the_mirrors(mirror):
-    name = f"etcd-v{ETCD.version}-linux-amd64.tar.gz"
+def test_pinned_checksum_overrules_the_mirrors(mirror, tmp_path):
+    name, etcd, pinned = f"etcd-v{ETCD.version}-linux-amd64.tar.gz", unpinned(ETCD, tmp_path), "0" * 64
+    (etcd.folder / "SHA256SUMS").write_text(f"{pinned}  {name}\n")
     content = archive(name, {"etcd/etcd": printing(ETCD.version)})
     mirror.publish(f"/etcd-io/etcd/releases/download/v{ETCD.version}", "SHA256SUMS", {name: content})
-    with pytest.raises(
-        ToolError, match=f"wrong checksum: .*, but talos-stacks expects {ETCD.pinned_checksums()[name]}"
-    ):
-        ensure_tool(ETCD)
+    with pytest.raises(ToolError, match=f"wrong checksum: .*, but talos-stacks expects {pinned}"):
+        ensure_tool(etcd)
     assert cached_files() == []
 
 
@@ -425,9 +424,9 @@ def test_invalid_setting_is_rejected_without_its_secrets(monkeypatch, value):
     assert "hunter2" not in str(caught.value)
 
 
-@pytest.mark.parametrize("tool", [tool for tool in (*TOOLS.values(), OLDER_ETCD) if tool.pinned_checksums()])
+@pytest.mark.parametrize("tool", [tool for tool in (*TOOLS.values(), OLDER_ETCD) if tool.release])
 def test_pinned_checksums_cover_the_pinned_version(tool):
-    assert list(tool.pinned_checksums()) == list(tool.release.archives(tool.version).values()), (
+    assert list(tool.pinned_checksums()) in ([], list(tool.release.archives(tool.version).values())), (
         "run `python -m tools.release.checksums`"
     )
 

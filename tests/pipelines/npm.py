@@ -16,14 +16,14 @@ _HERE = Path(__file__).parent
 
 
 def gitlab_ci_local() -> Path:
-    """Return the folder for PATH with the last gitlab-ci-local that supports Node.js 20. Raises ToolError."""
+    """Return the folder for PATH with gitlab-ci-local. Raises ToolError."""
     if shutil.which("rsync") is None:
         raise ToolError("rsync is not on PATH; install it, because gitlab-ci-local copies projects with it")
     return install_locked(_HERE / "gitlab-ci-local")
 
 
 def renovate_validator() -> Path:
-    """Return Renovate's validator, which runs on Node.js 20 although Renovate requires 24. Raises ToolError."""
+    """Return Renovate's validator, which runs on Node.js 26 although Renovate declares 24. Raises ToolError."""
     return install_locked(_HERE / "renovate") / "renovate-config-validator"
 
 
@@ -54,6 +54,6 @@ def _npm(folder: Path, *arguments: str) -> None:
     try:
         result = subprocess.run(["npm", *arguments], cwd=folder, capture_output=True, text=True, check=False)
     except FileNotFoundError:
-        raise ToolError("npm is not on PATH; install Node.js") from None
+        raise ToolError("npm is not on PATH; install Node.js 26 or newer") from None
     if result.returncode:
         raise ToolError(f"npm {' '.join(arguments)} failed in {folder}:\n{result.stderr}")

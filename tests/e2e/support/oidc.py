@@ -1,7 +1,4 @@
-"""A real OpenID provider (oidc-provider from npm) on loopback, and the sign-in that kubelogin and a browser do.
-
-The provider warns that it does not support Node.js 20, but this flow works there.
-"""
+"""A real OpenID provider (oidc-provider from npm) on loopback, and the sign-in that kubelogin and a browser do."""
 
 import base64
 import hashlib

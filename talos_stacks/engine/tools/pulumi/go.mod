@@ -1,4 +1,5 @@
 // Builds pulumi where PATH has none that fits. The version is the one below.
+// It is behind Pulumi's SDK, because the Go module proxy had no later release of pkg/v3.
 module tools/pulumi
 
 go 1.27

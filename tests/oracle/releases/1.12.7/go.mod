@@ -2,6 +2,8 @@ module talos-stacks.test/oracle
 
 go 1.27
 
+godebug default=go1.25 // Talos 1.12 is built with Go 1.25, whose URL parser accepts more
+
 require (
 	github.com/opencontainers/runtime-spec v1.2.1
 	github.com/siderolabs/talos/pkg/machinery v1.12.7

@@ -1,9 +1,9 @@
 // Builds the Kubernetes control plane of a lab. The version is that of k8s.io/kubernetes.
 module tools/kubernetes
 
-go 1.26.0
+go 1.27
 
-godebug default=go1.26
+godebug default=go1.26 // as in the go.mod of this Kubernetes release
 
 tool (
 	k8s.io/kubernetes/cmd/kube-apiserver

@@ -1,7 +1,9 @@
-// Builds kubeadm, whose PKI directories the tests import. Its version is that of k8s.io/kubernetes.
+// Builds the oldest kubeadm whose PKI directories the tests import. Its version is that of k8s.io/kubernetes.
 module tools/kubeadm
 
-go 1.24.0
+go 1.27
+
+godebug default=go1.22 // as in the go.mod of this Kubernetes release
 
 replace (
 	k8s.io/api => k8s.io/api v0.31.14

@@ -1,4 +1,5 @@
 // Builds talhelper for the tests of the import.
+// It stays on this release, because the Go module proxy did not list talhelper's releases.
 module tools/talhelper
 
 go 1.27
