@@ -25,9 +25,9 @@ class Observations:
     silent_nodes: Set[str] = frozenset()
     host_paths: Mapping[str, Sequence[str]] | None = field(default_factory=dict)
     """The pods that mount each path of their node, or None if Kubernetes did not respond."""
-    kept: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    kept: Mapping[str, Sequence[str]] = frozendict()
     """The nodes whose config in the plan keeps an old behavior of Talos, by the id of the change."""
-    not_kept: Mapping[str, Set[str]] = field(default_factory=dict)
+    not_kept: Mapping[str, Set[str]] = frozendict()
     """The nodes that such a change affects, and for which no patch is known to be right."""
     repairs: Set[tuple[str, str]] = frozenset()
     """The node and the name of each setting that a migration changes back to what the kubeadm cluster uses."""

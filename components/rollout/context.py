@@ -161,12 +161,12 @@ class RolloutContext:
     wait_options: WaitOptions
     state: DeployedState = field(default_factory=DeployedState)
     registry: NodeRegistry = field(default_factory=NodeRegistry)
-    schematics: Mapping[str, str] = field(default_factory=dict)
+    schematics: Mapping[str, str] = frozendict()
     causes: SourceLookup | None = None
     """Finds the patch or stack file key that sets a config field."""
     held: frozenset[str] = frozenset()
     """The nodes that nothing may change. ``topology`` lacks them, unless they are its only control planes."""
-    growing: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    growing: Mapping[str, Mapping[str, int]] = frozendict()
     """The volumes that are to fill a larger disk, by node. Each has the bytes of that disk."""
     security_groups: ReadSecurityGroups | None = None
     recorded: RecordedMachines | None = None

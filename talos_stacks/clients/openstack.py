@@ -60,7 +60,7 @@ class Cloud:
     insecure: bool
     auth: Mapping[str, Any] = field(repr=False)
     subnet: str = ""
-    ports: Mapping[str, str] = field(default_factory=dict)
+    ports: Mapping[str, str] = frozendict()
     pool: str = ""
 
     @classmethod

@@ -5,7 +5,7 @@ from dataclasses import MISSING, dataclass, fields
 from types import NoneType
 from typing import Any, Self
 
-UNKNOWN = object()
+UNKNOWN = sentinel("UNKNOWN")
 """The value of a property that is not known yet during a preview."""
 
 

@@ -4,7 +4,6 @@ import base64
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.machinery.contract import DEFAULT_RELEASE, release_of
@@ -16,7 +15,7 @@ from talos_stacks.machinery.structure import Release
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.load import compose
 
-_EMPTY: Mapping[str, Any] = MappingProxyType({})
+_EMPTY: Mapping[str, Any] = frozendict()
 
 
 @dataclass(frozen=True)

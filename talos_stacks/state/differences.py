@@ -1,7 +1,7 @@
 """How the desired cluster differs from the deployed one. It has no machine config and no secret."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 
 @dataclass(frozen=True)
@@ -83,11 +83,11 @@ class Differences:
     """All that a command needs to know about the nodes and their configs in order to show an update."""
 
     cluster: ClusterDifference
-    values: Mapping[str, Sequence[ChangedValue]] = field(default_factory=dict)
+    values: Mapping[str, Sequence[ChangedValue]] = frozendict()
     """The redacted changes of each node that has some, and is not held."""
-    values_with_upgrade: Mapping[str, Sequence[ChangedValue]] = field(default_factory=dict)
+    values_with_upgrade: Mapping[str, Sequence[ChangedValue]] = frozendict()
     """The same for the nodes on which a Talos upgrade in this update gives a value another effect."""
-    moving_back: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    moving_back: Mapping[str, Sequence[str]] = frozendict()
     """The current and the desired address of each node that an unfinished update has moved."""
     has_configs: bool = True
     """False if the preview does not know the configs, so that only Pulumi's steps say which of them may change."""

@@ -1,7 +1,7 @@
 """A node's VM as its owner thinks of it, before and after an update, and its description in a plan."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import zip_longest
 from typing import Any
 
@@ -47,7 +47,7 @@ class ReportedVm:
     cores: int = 0
     memory: int = 0
     """In MiB."""
-    settings: Mapping[str, str] = field(default_factory=dict)
+    settings: Mapping[str, str] = frozendict()
     """Further values by their stack file keys, such as ``flavor``."""
     disks: Sequence[Disk] = ()
     """The disks that the stack owns."""

@@ -14,9 +14,9 @@ from talos_stacks.topology.hints import current_name, node_key_for
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
 from talos_stacks.topology.rules.rule import Rule
 
-_DROP = object()
+_DROP = sentinel("_DROP")
 """A replacement that removes the entry."""
-_MISSING = object()
+_MISSING = sentinel("_MISSING")
 
 # Each round removes the values that the previous round found invalid. Two or three rounds are typical.
 _MAX_ROUNDS = 20

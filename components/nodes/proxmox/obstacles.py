@@ -5,7 +5,7 @@ sentence that starts with the node's name, and ends with the fix.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any
 
 import pulumi
@@ -36,9 +36,9 @@ class VmChange:
     cores: int | None = None
     memory: int | None = None
     tags: Sequence[str] | None = None
-    datastores: Mapping[str, str] = field(default_factory=dict)
+    datastores: Mapping[str, str] = frozendict()
     """The datastore of each disk that is added or moved, by its key in the VM's configuration."""
-    sizes: Mapping[str, int] = field(default_factory=dict)
+    sizes: Mapping[str, int] = frozendict()
     detached: Sequence[str] = ()
     rewrites_disks: bool = False
     """Whether the provider changes the disks. It then detaches each one that is not among its inputs."""

@@ -7,7 +7,7 @@ So Pulumi ignores that list, a hook changes single disks, and the VM's tags reco
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 import pulumi
@@ -40,7 +40,7 @@ class SharedVm:
     is_changed: bool = False
     restarting: Collection[str] = ()
     """The interfaces of the disks that are added, or get another datastore or cache mode."""
-    restored: Mapping[str, str] = field(default_factory=dict)
+    restored: Mapping[str, str] = frozendict()
     """The volume IDs of the unused disks that are attached again, by interface."""
 
     @property

@@ -51,7 +51,7 @@ class DrainGuard:
         change: The change of this Node. It is None for a repair, which does not wait for room on other Nodes.
     """
 
-    workloads: Mapping[Reference, int] = field(default_factory=dict)
+    workloads: Mapping[Reference, int] = frozendict()
     changed_nodes: Collection[str] = ()
     change: PlacementChange | None = None
 

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 
 from talos_stacks.core.errors import OperationError, PulumiError
@@ -83,7 +83,7 @@ class CheckedDestroy:
     warnings: Sequence[str]
     answering: Sequence[str]
     """The bare-metal nodes that have answered the check."""
-    environment: Mapping[str, str] = field(default_factory=dict)
+    environment: Mapping[str, str] = frozendict()
     """The variables that `talos-stacks destroy` would set for the resets."""
     snapshot: DestroySnapshot | None = None
     """What the first deletion must save. The check cannot, because it also runs in a preview."""

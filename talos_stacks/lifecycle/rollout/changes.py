@@ -24,7 +24,7 @@ class NodeState:
 
     address: str = ""
     talos: InstalledTalos | None = None
-    kubernetes: Mapping[str, str] = field(default_factory=dict)
+    kubernetes: Mapping[str, str] = frozendict()
     """The image of each component."""
     config: str = field(default="", repr=False)
     has_data: bool = True

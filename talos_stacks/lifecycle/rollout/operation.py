@@ -26,7 +26,7 @@ class NodeOperation:
     """Completes the change after the provider's part, if the node holds a slot."""
     config: str = ""
     """The machine config that the node gets, if any."""
-    shared: Mapping[StepKind, RolloutStep] = field(default_factory=dict)
+    shared: Mapping[StepKind, RolloutStep] = frozendict()
     """The steps of the plan that the action and the follow-up take, because they share a drain."""
 
     change: NodeChange = field(default_factory=NodeChange)

@@ -64,9 +64,9 @@ class RolloutStep:
 class RolloutPlan:
     """The steps of each node that an update changes, in the order of a healthy cluster."""
 
-    steps: Mapping[str, tuple[RolloutStep, ...]] = field(default_factory=dict)
+    steps: Mapping[str, tuple[RolloutStep, ...]] = frozendict()
     order: RolloutOrder = field(default=RolloutOrder(()))
-    held: Mapping[str, tuple[StepKind, ...]] = field(default_factory=dict)
+    held: Mapping[str, tuple[StepKind, ...]] = frozendict()
     """The steps that each held node misses."""
     evicts: bool = True
     """False if a drain only cordons the Node, because ``rollout.drain.timeout`` is 0."""
@@ -122,7 +122,7 @@ class UpdateFacts:
 
     replaced: Set[str] = frozenset()
     """The nodes that are removed and join again."""
-    machines: Mapping[str, bool] = field(default_factory=dict)
+    machines: Mapping[str, bool] = frozendict()
     """The nodes whose VMs change, and whether that powers them off. Only the platform's provider knows them."""
     is_partial: bool = False
     """Whether the update has ``--target`` or ``--exclude``. No step then runs in the drain of another."""

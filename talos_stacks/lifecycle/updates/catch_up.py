@@ -7,7 +7,7 @@ so undoing that update is an ordinary change.
 import asyncio
 import contextlib
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
@@ -199,7 +199,7 @@ class Drift:
     state: DeployedState
     uncompared: Collection[str] = ()
     """The nodes that did not respond, or whose Nodes could not be read."""
-    unplanned: Mapping[str, str] = field(default_factory=dict)
+    unplanned: Mapping[str, str] = frozendict()
     """What it takes to undo the drift that ``state`` leaves out, by node."""
 
 

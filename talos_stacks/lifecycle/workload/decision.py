@@ -82,7 +82,7 @@ class Candidate:
 
     name: str
     node_name: str
-    ready: Mapping[Reference, int] = field(default_factory=dict)
+    ready: Mapping[Reference, int] = frozendict()
     evicted: frozenset[Reference] = frozenset()
     may_end_alarm: bool = False
 

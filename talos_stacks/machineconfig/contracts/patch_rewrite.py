@@ -233,7 +233,7 @@ class RewriteOptions:
     contract: Contract
     reaches_workers: bool = False
     """Whether documents for control planes need a condition. Workers ignore the fields, but reject the documents."""
-    link_kinds: Mapping[str, str] = field(default_factory=dict)
+    link_kinds: Mapping[str, str] = frozendict()
     """The document kind of each link that is not a plain one. A patch that only adds to a bond does not show it."""
     keeps_deprecated: bool = False
     """Whether fields stay that the contract still accepts."""

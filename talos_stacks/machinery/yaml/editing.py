@@ -17,7 +17,7 @@ WIDTH = 116
 _NOT_IN_BRACKETS = re.compile(r"[,\[\]{}\n#]|^[?:]|:$")
 _FLOW_WIDTH = 80
 _FLOW_UNSAFE = re.compile(r"[,\[\]{}\n]|^[?:]|:$")
-_REMOVED = object()
+_REMOVED = sentinel("_REMOVED")
 
 
 @dataclass(frozen=True)

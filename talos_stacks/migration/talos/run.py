@@ -133,11 +133,11 @@ class ImportedCluster:
     """The values that the user must fill in, by path in the topology."""
     warnings: tuple[Finding, ...] = ()
     """What the user should know or improve, although the stack works as it is."""
-    exposed: Mapping[str, str] = field(default_factory=dict)
+    exposed: Mapping[str, str] = frozendict()
     """The known secrets that the files have in plaintext, because the stack file needs them, each with its key."""
     filled_cluster: Mapping[str, Any] = field(default_factory=dict, repr=False)
     """The stack file's ``cluster``, with placeholders for the blanks."""
-    moved_patches: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    moved_patches: Mapping[str, Sequence[str]] = frozendict()
     """The files that have the settings of a source patch without its name, by that name."""
 
 

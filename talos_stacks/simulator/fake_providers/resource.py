@@ -6,7 +6,6 @@ would have, with ``UNKNOWN`` for computed values. Preview, diff, create and upda
 
 import contextvars
 from collections.abc import Awaitable, Callable, Collection, Mapping
-from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.simulator.fake_providers.schema import Failure, Property, ResourceSchema
@@ -54,9 +53,9 @@ class Resource:
     uses_plugin_sdk = False
     #: The defaults that Check adds, by a path without list indexes, such as ``disks.aio``. It adds no false, zero or
     #: empty string. The default of a block is an object or a list, or None for a single block that defaults to none.
-    defaults: Mapping[str, Value] = MappingProxyType({})
+    defaults: Mapping[str, Value] = frozendict()
     #: The defaults that only the plan has, because their attribute is deprecated or conflicts with another.
-    plan_defaults: Mapping[str, Value] = MappingProxyType({})
+    plan_defaults: Mapping[str, Value] = frozendict()
     #: The paths of the attributes that are computed unless the inputs set them. They keep their value in an update.
     optional_computed: Collection[str] = ()
     #: The inputs of which the state has only a hash (``StateFunc``). A refresh leaves them as they are.
@@ -108,7 +107,7 @@ class Provider:
     #: Whether the real plugin logs the error of a create, update or delete before it returns it.
     logs_errors = False
     resources: Mapping[str, Resource]
-    functions: Mapping[str, Callable[[Properties], Properties | Awaitable[Properties]]] = MappingProxyType({})
+    functions: Mapping[str, Callable[[Properties], Properties | Awaitable[Properties]]] = frozendict()
 
     def check_configuration(self, config: Properties) -> list[Failure]:
         return []

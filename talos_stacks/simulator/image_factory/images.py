@@ -6,6 +6,7 @@ import lzma
 import re
 import struct
 from collections.abc import Callable, Mapping
+from compression import zstd
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -124,12 +125,6 @@ def _raw() -> bytes:
     return bytes(mbr) + b"EFI PART".ljust(_SECTOR, b"\0")
 
 
-def _zstd(content: bytes) -> bytes:
-    """Return a Zstandard frame that stores ``content`` uncompressed (at most 64 KiB)."""
-    block = struct.pack("<I", (len(content) << 3) | 1)[:3]
-    return b"\x28\xb5\x2f\xfd" + b"\x60" + struct.pack("<H", len(content) - 256) + block + content
-
-
 def _qcow2() -> bytes:
     """Return the header of an empty version 3 image of 1 GiB."""
     return b"QFI\xfb" + struct.pack(">IQIIQIIQQIIQQQQII", 3, 0, 0, 16, 1 << 30, 0, 2, 0, 0, 0, 0, 0, 0, 0, 0, 4, 104)
@@ -143,7 +138,7 @@ def _iso() -> bytes:
 FORMATS: Mapping[str, Callable[[], bytes]] = {
     "raw": _raw,
     "raw.xz": lambda: lzma.compress(_raw()),
-    "raw.zst": lambda: _zstd(_raw()),
+    "raw.zst": lambda: zstd.compress(_raw()),
     "qcow2": _qcow2,
     "iso": _iso,
 }

@@ -87,7 +87,7 @@ class StorageLayout:
     """The simulated systems, by the names of their presets, and where they run. ``zones`` is keyed by machine name."""
 
     systems: frozenset[str] = frozenset()
-    zones: Mapping[str, str] = field(default_factory=dict)
+    zones: Mapping[str, str] = frozendict()
     uses_control_planes: bool = False
     repairs_disks: bool = False
     """Whether a simulated administrator adds an erased disk to Longhorn again as soon as its node is back."""

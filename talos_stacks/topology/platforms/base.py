@@ -1,7 +1,7 @@
 """The description that each platform package provides: its models, rules, provider and boot images."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Literal
 
 from talos_stacks.findings import NOTHING, Finding, Path
@@ -50,12 +50,12 @@ class PlatformKind:
     """None if the stack file cannot choose the URL of the platform's API."""
     provider: PulumiProvider | None = None
     """None if the stack creates no machines."""
-    image_formats: Mapping[str, str] = field(default_factory=dict)
+    image_formats: Mapping[str, str] = frozendict()
     """The Image Factory's disk image formats that the platform can import, with the content type it stores them as.
 
     List a compressed format only if the platform unpacks it.
     """
-    reboots: Mapping[str, str] = field(default_factory=dict)
+    reboots: Mapping[str, str] = frozendict()
     """The stack file key of each machine input for whose change the platform powers the machine off."""
     migrates: bool = False
     """Whether a node's machine can migrate to another host."""

@@ -245,7 +245,7 @@ class Page:
     verdict: str
     cluster: Mapping[str, Any]
     """The topology, as `talos-stacks draw --output json` prints it. Only its ``name`` is required."""
-    states: Mapping[str, str] = field(default_factory=dict)
+    states: Mapping[str, str] = frozendict()
     """Each node's stage, by name. Nodes that are not running are highlighted."""
     findings: Sequence[str] = ()
     changes: Sequence[Group] = ()

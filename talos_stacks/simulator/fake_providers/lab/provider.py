@@ -3,7 +3,6 @@
 import asyncio
 import uuid
 from ipaddress import ip_network
-from types import MappingProxyType
 from typing import Any
 
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
@@ -109,7 +108,7 @@ class Lab(Provider):
 
     name = "lab"
     version = "1.0.0"
-    configuration = MappingProxyType({})
+    configuration = frozendict()
 
     def __init__(self) -> None:
         self.resources = by_token(Machine(SimulatorClient(), Store(self.name, ("machines",))), Disk())

@@ -2,7 +2,6 @@
 
 import ipaddress
 import os
-from types import MappingProxyType
 from typing import Any
 
 from pulumi_openstack import loadbalancer, networking
@@ -18,7 +17,7 @@ _AUTOMATIC = ("slaac", "dhcpv6-stateless")
 """The IPv6 modes in which servers choose their own address."""
 
 _NO_REPLACEMENT = frozenset({"adminStateUp", "name", "tags"})
-_ENABLED = MappingProxyType({"adminStateUp": True})
+_ENABLED = frozendict({"adminStateUp": True})
 OCTAVIA_PROVIDER = "LAB_OCTAVIA_PROVIDER"
 _METHODS = {"amphora": ("LEAST_CONNECTIONS", "ROUND_ROBIN", "SOURCE_IP"), "ovn": ("SOURCE_IP", "SOURCE_IP_PORT")}
 """The methods of each Octavia provider. OVN's are ``OVN_NATIVE_LB_ALGORITHMS`` in ovn-octavia-provider."""
@@ -40,9 +39,7 @@ def allocate_address(address: str, subnet: str, resource_id: str, inventory: Inv
 class Network(OpenStackResource):
     schema, kind = resource_schema(networking.Network), "network"
     replaced_by = frozenset({"availabilityZoneHints", "region", "tenantId", "transparentVlan", "valueSpecs"})
-    cloud_defaults = MappingProxyType(
-        {"adminStateUp": True, "mtu": 1450, "portSecurityEnabled": True, "tenantId": PROJECT}
-    )
+    cloud_defaults = frozendict({"adminStateUp": True, "mtu": 1450, "portSecurityEnabled": True, "tenantId": PROJECT})
 
 
 class Subnet(OpenStackResource):
@@ -54,7 +51,7 @@ class Subnet(OpenStackResource):
         {"cidr", "ipVersion", "ipv6AddressMode", "ipv6RaMode", "networkId", "prefixLength", "region", "subnetpoolId"}
         | {"tenantId", "valueSpecs"}
     )
-    defaults = MappingProxyType({"enableDhcp": True, "ipVersion": 4})
+    defaults = frozendict({"enableDhcp": True, "ipVersion": 4})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a CIDR that overlaps another subnet, name servers of the other family, and invalid pools."""
@@ -82,7 +79,7 @@ class Router(OpenStackResource):
     schema, kind = resource_schema(networking.Router), "router"
     references = (("externalNetworkId", "network"),)
     replaced_by = frozenset({"availabilityZoneHints", "distributed", "region", "tenantId", "valueSpecs"})
-    cloud_defaults = MappingProxyType({"adminStateUp": True, "enableSnat": True, "tenantId": PROJECT})
+    cloud_defaults = frozendict({"adminStateUp": True, "enableSnat": True, "tenantId": PROJECT})
     optional_computed = ("externalFixedIps",)
 
 
@@ -92,7 +89,7 @@ class RouterInterface(OpenStackResource):
     schema, kind = resource_schema(networking.RouterInterface), "router interface"
     references = (("routerId", "router"), ("subnetId", "subnet"))
     replaced_by = frozenset({"portId", "region", "routerId", "subnetId"})
-    cloud_defaults = MappingProxyType({})
+    cloud_defaults = frozendict()
     optional_computed = ("portId",)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
@@ -108,7 +105,7 @@ class FloatingIpAssociate(OpenStackResource):
     schema, kind = resource_schema(networking.FloatingIpAssociate), "association"
     references = (("floatingIp", "floating address"), ("portId", "port"))
     replaced_by = frozenset({"floatingIp", "region"})
-    cloud_defaults = MappingProxyType({})
+    cloud_defaults = frozendict()
     optional_computed = ("fixedIp",)
 
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
@@ -153,7 +150,7 @@ class Listener(OpenStackResource):
     references = (("loadbalancerId", "port"),)
     replaced_by = frozenset({"loadbalancerId", "protocol", "protocolPort", "region", "tenantId"})
     defaults = _ENABLED
-    cloud_defaults = MappingProxyType(
+    cloud_defaults = frozendict(
         {"clientAuthentication": "NONE", "connectionLimit": -1, "tenantId": PROJECT, "timeoutMemberConnect": 5000}
     )
     optional_computed = ("defaultPoolId",)
@@ -185,7 +182,7 @@ class Monitor(OpenStackResource):
     references = (("poolId", "pool"),)
     replaced_by = frozenset({"poolId", "region", "tenantId", "type"})
     defaults = _ENABLED
-    cloud_defaults = MappingProxyType({"maxRetriesDown": 3, "tenantId": PROJECT})
+    cloud_defaults = frozendict({"maxRetriesDown": 3, "tenantId": PROJECT})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         is_too_long = inputs["timeout"] > inputs["delay"]
@@ -199,7 +196,7 @@ class Member(OpenStackResource):
     references = (("poolId", "pool"), ("subnetId", "subnet"))
     replaced_by = frozenset({"address", "poolId", "protocolPort", "region", "subnetId", "tenantId"})
     defaults = _ENABLED
-    cloud_defaults = MappingProxyType({"tenantId": PROJECT, "weight": 1})
+    cloud_defaults = frozendict({"tenantId": PROJECT, "weight": 1})
 
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Import ``POOL/MEMBER``."""

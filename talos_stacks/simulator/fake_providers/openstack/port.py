@@ -1,7 +1,6 @@
 """Neutron ports and security groups."""
 
 import ipaddress
-from types import MappingProxyType
 from typing import Any
 
 from pulumi_openstack import networking
@@ -20,7 +19,7 @@ class SecGroup(OpenStackResource):
 
     schema, kind = resource_schema(networking.SecGroup), "security group"
     replaced_by = frozenset({"deleteDefaultRules", "region", "tenantId"})
-    cloud_defaults = MappingProxyType({"stateful": True, "tenantId": PROJECT})
+    cloud_defaults = frozendict({"stateful": True, "tenantId": PROJECT})
 
 
 class SecGroupRule(OpenStackResource):
@@ -49,8 +48,8 @@ class Port(OpenStackResource):
     references = (("networkId", "network"), ("fixedIps.*.subnetId", "subnet"), ("securityGroupIds.*", "security group"))
     replaced_by = frozenset({"deviceId", "deviceOwner", "macAddress", "networkId", "region", "tenantId", "valueSpecs"})
     computed = ("macAddress",)
-    cloud_defaults = MappingProxyType({"adminStateUp": True, "binding": {"vnicType": "normal"}, "tenantId": PROJECT})
-    defaults = MappingProxyType({"binding.vnicType": "normal"})
+    cloud_defaults = frozendict({"adminStateUp": True, "binding": {"vnicType": "normal"}, "tenantId": PROJECT})
+    defaults = frozendict({"binding.vnicType": "normal"})
     unread = ("fixedIps", "noSecurityGroups", "securityGroupIds")
     optional_computed = ("deviceId", "deviceOwner", "macAddress", "portSecurityEnabled")
 
@@ -86,7 +85,7 @@ class PortSecGroupAssociate(OpenStackResource):
     schema, kind = resource_schema(networking.PortSecGroupAssociate), "groups of a port"
     references = (("portId", "port"), ("securityGroupIds.*", "security group"))
     replaced_by = frozenset({"portId", "region"})
-    cloud_defaults = MappingProxyType({})
+    cloud_defaults = frozendict()
     unread = ("securityGroupIds",)
 
     def new_id(self, planned: Properties) -> str:

@@ -2,7 +2,6 @@
 
 import copy
 from collections.abc import Collection, Mapping
-from types import MappingProxyType
 
 from talos_stacks.simulator.fake_providers.cloud import Cloud, CloudResource, Inventory
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value
@@ -16,7 +15,7 @@ class OpenStackResource(CloudResource):
     """A resource whose inputs the cloud stores, in the ``state`` of its inventory entry."""
 
     #: What the cloud fills in unless the inputs set it.
-    cloud_defaults: Mapping[str, Value] = MappingProxyType({"tenantId": PROJECT})
+    cloud_defaults: Mapping[str, Value] = frozendict({"tenantId": PROJECT})
     #: The inputs that the provider never reads. A refresh keeps them, and an import lacks them.
     unread: Collection[str] = ()
     #: The inputs that the provider computes if they are not set, besides those in ``cloud_defaults``.

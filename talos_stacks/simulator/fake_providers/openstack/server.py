@@ -6,7 +6,6 @@ The provider's behavior follows terraform-provider-openstack v3.4.0, resource_op
 import base64
 import hashlib
 from collections.abc import Callable, Mapping
-from types import MappingProxyType
 from typing import Any
 
 from pulumi_openstack import compute
@@ -70,7 +69,7 @@ def functions(cloud: Cloud) -> Mapping[str, Callable[[Properties], Properties]]:
 class ServerGroup(OpenStackResource):
     schema, kind = resource_schema(compute.ServerGroup), "server group"
     replaced_by = frozenset(schema.inputs)
-    cloud_defaults = MappingProxyType({"rules": {"maxServerPerHost": 0}})
+    cloud_defaults = frozendict({"rules": {"maxServerPerHost": 0}})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         is_known = inputs.get("policies") in (UNKNOWN, *_POLICIES)
@@ -92,9 +91,9 @@ class NovaServer(OpenStackResource):
         | {"networkMode", "networks", "region", "schedulerHints", "userData"}
     )
     computed = ("accessIpV4", "availabilityZone")
-    defaults = MappingProxyType({"powerState": "active"})
-    plan_defaults = MappingProxyType({"forceDelete": False, "stopBeforeDestroy": False})
-    cloud_defaults = MappingProxyType({"availabilityZone": "nova"})
+    defaults = frozendict({"powerState": "active"})
+    plan_defaults = frozendict({"forceDelete": False, "stopBeforeDestroy": False})
+    cloud_defaults = frozendict({"availabilityZone": "nova"})
     unread = ("configDrive", "forceDelete", "networks", "schedulerHints", "stopBeforeDestroy", "userData")
     hashed = ("userData",)
     optional_computed = (

@@ -4,7 +4,6 @@ import asyncio
 import hashlib
 import re
 from string import ascii_lowercase
-from types import MappingProxyType
 from typing import Any
 
 from pulumi_openstack import blockstorage, compute, images
@@ -30,8 +29,8 @@ class Image(OpenStackResource):
         {"containerFormat", "decompress", "diskFormat", "imageId", "imageSourceUrl", "localFilePath", "region"}
     )
     # The real default is in the user's home folder.
-    defaults = MappingProxyType({"imageCachePath": "~/.terraform/image_cache", "visibility": "private"})
-    cloud_defaults = MappingProxyType({"owner": PROJECT, "schema": "/v2/schemas/image", "status": "active"})
+    defaults = frozendict({"imageCachePath": "~/.terraform/image_cache", "visibility": "private"})
+    cloud_defaults = frozendict({"owner": PROJECT, "schema": "/v2/schemas/image", "status": "active"})
     unread = ("decompress", "imageCachePath", "imageSourceUrl", "localFilePath", "verifyChecksum", "webDownload")
     optional_computed = ("imageId", "properties")
 
@@ -83,8 +82,8 @@ class Volume(OpenStackResource):
         {"availabilityZone", "backupId", "consistencyGroupId", "imageId", "region", "snapshotId", "sourceReplica"}
         | {"schedulerHints", "sourceVolId"}
     )
-    defaults = MappingProxyType({"volumeRetypePolicy": "never"})
-    cloud_defaults = MappingProxyType({"availabilityZone": "nova", "volumeType": "__DEFAULT__"})
+    defaults = frozendict({"volumeRetypePolicy": "never"})
+    cloud_defaults = frozendict({"availabilityZone": "nova", "volumeType": "__DEFAULT__"})
     unread = ("enableOnlineResize",)
     optional_computed = ("metadata",)
 
@@ -127,7 +126,7 @@ class VolumeAttach(OpenStackResource):
     schema, kind = resource_schema(compute.VolumeAttach), "attachment"
     references = (("instanceId", "server"), ("volumeId", "volume"))
     replaced_by = frozenset(schema.inputs) - {"device"}
-    cloud_defaults = MappingProxyType({})
+    cloud_defaults = frozendict()
     optional_computed = ("device",)
 
     def new_id(self, planned: Properties) -> str:

@@ -1,7 +1,6 @@
 """Load balancers. The inventory has their frontends and backends, and the simulator carries the traffic."""
 
 import re
-from types import MappingProxyType
 from typing import Any
 
 from pulumiverse_scaleway import loadbalancers
@@ -37,7 +36,7 @@ class LoadBalancer(ScalewayResource):
     schema, kind = resource_schema(loadbalancers.LoadBalancer), "load balancer"
     references = (("privateNetworks.*.privateNetworkId", "private network"), ("privateNetworks.*.ipamIds", "address"))
     replaced_by = frozenset({"assignFlexibleIp", "projectId", "zone"})
-    defaults = MappingProxyType({"sslCompatibilityLevel": "ssl_compatibility_level_intermediate"})
+    defaults = frozendict({"sslCompatibilityLevel": "ssl_compatibility_level_intermediate"})
     optional_computed = tuple(f"privateNetworks.{name}" for name in ("dhcpConfig", "status", "zone"))
     unreadable = frozenset({"assignFlexibleIp"})
     not_imported = ("privateNetworks",)
@@ -70,7 +69,7 @@ class Backend(ScalewayResource):
     schema, kind = resource_schema(loadbalancers.Backend), "backend"
     references = (("lbId", "load balancer"),)
     replaced_by = frozenset({"lbId"})
-    defaults = MappingProxyType(
+    defaults = frozendict(
         {
             "forwardPortAlgorithm": "roundrobin",
             "healthCheckDelay": "60s",
@@ -88,7 +87,7 @@ class Backend(ScalewayResource):
         }
     )
     optional_computed = ("healthCheckPort",)
-    spellings = MappingProxyType(dict.fromkeys(_DURATIONS, _go_duration))
+    spellings = frozendict(dict.fromkeys(_DURATIONS, _go_duration))
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         known = (key for key in _DURATIONS if inputs[key] is not UNKNOWN)
@@ -108,7 +107,7 @@ class Frontend(ScalewayResource):
     schema, kind = resource_schema(loadbalancers.Frontend), "frontend"
     references = (("lbId", "load balancer"), ("backendId", "backend"))
     replaced_by = frozenset({"backendId", "lbId"})
-    spellings = MappingProxyType({"timeoutClient": _go_duration})
+    spellings = frozendict({"timeoutClient": _go_duration})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"port": planned["inboundPort"]}

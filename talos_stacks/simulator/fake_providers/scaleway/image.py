@@ -1,6 +1,5 @@
 """Images. A file in object storage is imported as a snapshot, which becomes an image. A failed import is silent."""
 
-from types import MappingProxyType
 from typing import Any
 
 from pulumiverse_scaleway import block, instance
@@ -23,7 +22,7 @@ class Bucket(ScalewayResource):
 
     schema, kind = resource_schema(storage.Bucket), "bucket"
     replaced_by = frozenset({"name", "objectLockEnabled", "projectId", "region"})
-    plan_defaults = MappingProxyType({"acl": "private"})
+    plan_defaults = frozendict({"acl": "private"})
     optional_computed = ("lifecycleRules.id", "versioning")
     unreadable = frozenset({"acl", "forceDestroy"})
 
@@ -89,7 +88,7 @@ class Image(ScalewayResource):
     references = (("rootVolumeId", "snapshot"),)
     replaced_by = frozenset({"projectId", "rootVolumeId", "zone"})
     computed = ("state",)
-    defaults = MappingProxyType({"architecture": "x86_64"})
+    defaults = frozendict({"architecture": "x86_64"})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         facts, architecture = inventory[planned["rootVolumeId"]]["facts"], planned["architecture"]

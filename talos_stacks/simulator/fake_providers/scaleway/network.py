@@ -3,7 +3,6 @@
 import ipaddress
 from collections.abc import Iterable
 from http import HTTPStatus
-from types import MappingProxyType
 from typing import Any
 
 from pulumiverse_scaleway import ipam, network
@@ -33,7 +32,7 @@ _API_FIELDS = {
 class Vpc(ScalewayResource):
     schema, kind = resource_schema(network.Vpc), "vpc"
     replaced_by = frozenset({"enableTransitivity", "projectId", "region"})
-    constants = MappingProxyType({"enableCustomRoutesPropagation": True, "enableRouting": True})
+    constants = frozendict({"enableCustomRoutesPropagation": True, "enableRouting": True})
 
 
 class PrivateNetwork(ScalewayResource):
@@ -42,7 +41,7 @@ class PrivateNetwork(ScalewayResource):
     schema, kind = resource_schema(network.PrivateNetwork), "private network"
     references = (("vpcId", "vpc"),)
     replaced_by = frozenset({"ipv4Subnet", "ipv6Subnets", "projectId", "region", "vpcId"})
-    constants = MappingProxyType({"isRegional": True})
+    constants = frozendict({"isRegional": True})
     optional_computed = ("ipv6Subnets", *(f"ipv4Subnet.{name}" for name in _SUBNET_OUTPUTS))
     not_imported = tuple(f"{subnet}.{name}" for subnet in ("ipv4Subnet", "ipv6Subnets") for name in _SUBNET_OUTPUTS)
 
@@ -88,7 +87,7 @@ class Address(ScalewayResource):
     replaced_by = frozenset({"address", "isIpv6", "projectId", "region"})
     computed = ("addressCidr",)
     optional_computed = ("sources.subnetId",)
-    spellings = MappingProxyType({"sources": resource.with_bare_ids("privateNetworkId")})
+    spellings = frozendict({"sources": resource.with_bare_ids("privateNetworkId")})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require an address, since the lab does not assign one."""
@@ -143,7 +142,7 @@ class PublicGateway(ScalewayResource):
     schema, kind = resource_schema(network.PublicGateway), "public gateway"
     references = (("ipId", "public address"),)
     replaced_by = frozenset({"ipId", "projectId", "zone"})
-    constants = MappingProxyType({"allowedIpRanges": ["0.0.0.0/0"], "bastionPort": 61000, "status": "running"})
+    constants = frozendict({"allowedIpRanges": ["0.0.0.0/0"], "bastionPort": 61000, "status": "running"})
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         for other in dependents(inventory, planned.get("ipId", ""), self.kind):
@@ -166,11 +165,11 @@ class GatewayNetwork(ScalewayResource):
         ("ipamConfigs.*.ipamIpId", "address"),
     )
     replaced_by = frozenset({"gatewayId", "privateNetworkId", "zone"})
-    constants = MappingProxyType({"status": "ready"})
-    defaults = MappingProxyType({"enableMasquerade": True})
+    constants = frozendict({"status": "ready"})
+    defaults = frozendict({"enableMasquerade": True})
     optional_computed = ("privateIps",)
     not_imported = PRIVATE_IPS
-    spellings = MappingProxyType({"ipamConfigs": resource.with_bare_ids("ipamIpId")})
+    spellings = frozendict({"ipamConfigs": resource.with_bare_ids("ipamIpId")})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         legacy = [key for key in ("dhcpId", "enableDhcp", "cleanupDhcp", "staticAddress") if key in inputs]
@@ -200,7 +199,7 @@ class Port(Resource):
     schema = resource_schema(network.PublicGatewayPatRule)
     replaced_by = frozenset({"zone"})
     uses_plugin_sdk = True
-    defaults = MappingProxyType({"protocol": "both"})
+    defaults = frozendict({"protocol": "both"})
 
     def __init__(self, cloud: Cloud) -> None:
         self._cloud = cloud

@@ -3,7 +3,6 @@
 import uuid
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
-from types import MappingProxyType
 
 from talos_stacks.simulator.fake_providers.cloud import CloudResource, Inventory
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
@@ -20,9 +19,9 @@ class ScalewayResource(CloudResource):
     """A resource whose outputs are its inputs, with what Scaleway adds to them."""
 
     _cloud: Cloud
-    constants: Mapping[str, Value] = MappingProxyType({})
+    constants: Mapping[str, Value] = frozendict()
     """The outputs that every resource of this type has, unless its inputs set them."""
-    spellings: Mapping[str, Callable[[Value], Value]] = MappingProxyType({})
+    spellings: Mapping[str, Callable[[Value], Value]] = frozendict()
     """How the state spells an input, by its name. The provider finds no difference between two spellings."""
     unreadable: frozenset[str] = frozenset()
     """The inputs that the API does not report. The inventory does not have them, and neither does an import."""

@@ -4,7 +4,6 @@ The rules are those of internal/services/instance/server.go in terraform-provide
 """
 
 import string
-from types import MappingProxyType
 from typing import Any
 
 from pulumiverse_scaleway import block, instance
@@ -33,8 +32,8 @@ _MAX_VOLUMES = 15  # besides the root volume, according to the Block Storage FAQ
 class PlacementGroup(ScalewayResource):
     schema, kind = resource_schema(instance.PlacementGroup), "placement group"
     replaced_by = frozenset({"projectId", "zone"})
-    constants = MappingProxyType({"policyRespected": True})
-    defaults = MappingProxyType({"policyMode": "optional", "policyType": "max_availability"})
+    constants = frozendict({"policyRespected": True})
+    defaults = frozendict({"policyMode": "optional", "policyType": "max_availability"})
     enums = ("policyMode",)
 
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
@@ -63,8 +62,8 @@ class InstanceServer(ScalewayResource):
     references = (("placementGroupId", "placement group"), ("additionalVolumeIds.*", "volume"))
     weak_references = frozenset({"placementGroupId"})
     replaced_by = frozenset({"privateNetworks", "projectId", "rootVolume", "zone"})
-    defaults = MappingProxyType({"bootType": "local", "rootVolume.deleteOnTermination": True})
-    plan_defaults = MappingProxyType({"replaceOnTypeChange": False})
+    defaults = frozendict({"bootType": "local", "rootVolume.deleteOnTermination": True})
+    plan_defaults = frozendict({"replaceOnTypeChange": False})
     optional_computed = (
         *("privateIps", "publicIps", "securityGroupId", "state", "userData"),
         *(f"rootVolume.{name}" for name in ("name", "sbsIops", "volumeId")),

@@ -3,7 +3,6 @@
 import hashlib
 import ipaddress
 import re
-from types import MappingProxyType
 from typing import Any
 
 from pulumiverse_scaleway import databases, registry, secrets
@@ -28,7 +27,7 @@ class Instance(ScalewayResource):
     schema, kind = resource_schema(databases.Instance), "database instance"
     references = (("privateNetwork.pnId", "private network"),)
     replaced_by = frozenset({"initSettings", "privateNetwork", "projectId", "region", "snapshotId", "userName"})
-    constants = MappingProxyType(
+    constants = frozendict(
         {
             "certificate": "certificate",
             "logsPolicy": {"maxAgeRetention": 30},
@@ -36,9 +35,9 @@ class Instance(ScalewayResource):
             "volumeSizeInGb": 5,
         }
     )
-    defaults = MappingProxyType({"volumeType": "lssd"})
+    defaults = frozendict({"volumeType": "lssd"})
     optional_computed = ("privateIps", *(f"privateNetwork.{name}" for name in _ENDPOINT_OUTPUTS))
-    spellings = MappingProxyType({"nodeType": str.lower})
+    spellings = frozendict({"nodeType": str.lower})
     not_imported = (*PRIVATE_IPS, "privateNetwork.endpointId", "privateNetwork.ip")
     enums = ("volumeType",)
     unreadable = frozenset({"password"})
@@ -143,7 +142,7 @@ class Database(_Named):
     """A database in an instance."""
 
     schema, kind = resource_schema(databases.Database), "database"
-    constants = MappingProxyType({"managed": True, "owner": "_rdb_superadmin", "size": "7736467"})
+    constants = frozendict({"managed": True, "owner": "_rdb_superadmin", "size": "7736467"})
 
 
 class User(_Named):
@@ -169,7 +168,7 @@ class Privilege(ScalewayResource):
     schema, kind = resource_schema(databases.Privilege), "privilege"
     references = (("instanceId", "database instance"),)
     replaced_by = frozenset({"instanceId", "region"})
-    constants = MappingProxyType({"permissionStatus": "synced"})
+    constants = frozendict({"permissionStatus": "synced"})
 
     def new_id(self, planned: Properties) -> str:
         return f"{planned['instanceId']}/{planned['databaseName']}/{planned['userName']}"
@@ -189,8 +188,8 @@ class Secret(ScalewayResource):
 
     schema, kind = resource_schema(secrets.Secret), "secret"
     replaced_by = frozenset({"projectId", "region", "type"})
-    constants = MappingProxyType({"status": "ready"})
-    defaults = MappingProxyType({"path": "/", "type": "opaque"})
+    constants = frozendict({"status": "ready"})
+    defaults = frozendict({"path": "/", "type": "opaque"})
     enums = ("type",)
 
 
@@ -201,7 +200,7 @@ class Version(ScalewayResource):
     references = (("secretId", "secret"),)
     replaced_by = frozenset({"data", "dataWoVersion", "region", "secretId"})
     computed = ("revision",)
-    constants = MappingProxyType({"status": "enabled"})
+    constants = frozendict({"status": "enabled"})
     unreadable = frozenset({"data"})
 
     def check(self, name: str, inputs: Properties) -> list[Failure]:
