@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Self
+from typing import Any, Self, override
 
 import pulumi
 
@@ -58,13 +58,16 @@ class ProgramSecrets(pulumi.Config):
         """The locations of the secrets that a preview does not know."""
         return [f"{_FIELD}.{key}" for key, value in self._values.items() if value is None]
 
+    @override
     def get(self, key: str, default: str | None = None) -> Any:
         """Return a value in plaintext. A secret of the program has none while it is unknown."""
         return self._values[key] if key in self._values else self._config.get(key, default)
 
+    @override
     def get_secret(self, key: str, default: str | None = None) -> Any:
         return self._outputs[key] if key in self._outputs else self._config.get_secret(key, default)
 
+    @override
     def require_secret(self, key: str) -> pulumi.Output[str]:
         return self._outputs[key] if key in self._outputs else self._config.require_secret(key)
 

@@ -13,7 +13,7 @@ from contextlib import chdir, contextmanager
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 from unittest.mock import AsyncMock, Mock, patch
 
 import pulumi
@@ -68,13 +68,15 @@ class Monitor(mocks.MockMonitor):
 
     stack_outputs: Mapping[str, Any] = {}
 
-    def GetDeploymentInfo(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
+    @override
+    def GetDeploymentInfo(self, request: Any) -> Any:
         """Add the feature that Pulumi's mocks lack."""
         info = super().GetDeploymentInfo(request)  # type: ignore[no-untyped-call]
         info.supportedFeatures.append(resource_pb2.RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS)
         return info
 
-    def RegisterResourceOutputs(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
+    @override
+    def RegisterResourceOutputs(self, request: Any) -> Any:
         if urn_type(request.urn) == tokens.STACK:
             self.stack_outputs = rpc.deserialize_properties(request.outputs, keep_unknowns=False)
         return super().RegisterResourceOutputs(request)  # type: ignore[no-untyped-call]
@@ -131,6 +133,7 @@ class ClusterMocks(Mocks):
         self.resources: list[MockResourceArgs] = []
         self._configs: dict[str, str] = {}  # by address
 
+    @override
     def new_resource(self, args: MockResourceArgs) -> tuple[str | None, dict[Any, Any]]:
         self.resources.append(args)
         own_id, own_outputs = self._own.new_resource(args) if self._own else (None, {})
@@ -141,6 +144,7 @@ class ClusterMocks(Mocks):
             return hashlib.sha256(args.inputs["schematic"].encode()).hexdigest(), outputs
         return own_id or f"{args.name}-id", outputs
 
+    @override
     def call(self, args: MockCallArgs) -> tuple[dict[Any, Any], list[tuple[str, str]] | None]:
         """Return the result of a provider's function, which is empty by default."""
         if args.token == "pulumi:pulumi:readStackOutputs":  # noqa: S105 - Pulumi's own function

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
+from typing import override
 
 from talos_stacks.core.secrets.formats import has_credential
 
@@ -114,6 +115,7 @@ class Location:
         """Whether this is a value in a stack file rather than in a machine config."""
         return bool(self.path) and not self.document
 
+    @override
     def __str__(self) -> str:
         """Return ``nodes[2].address`` for a stack file, ``patches/all/20-network.yaml.j2:3 (w1)`` for a patch."""
         file = self.file if self.line is None else f"{self.file}:{self.line}"
@@ -171,6 +173,7 @@ class Finding:
         location = Location(path=path or ("cluster",))
         return cls(location, f"{shown} {message}" if shown else message, hint, value=shown, also=also)
 
+    @override
     def __str__(self) -> str:
         """Return one line: the location first, as compilers print it, and the check id last."""
         return f"{self.location}: {self.message}; {self.hint}{f' [{self.check}]' if self.check else ''}"

@@ -1,6 +1,7 @@
 """Bare metal: machines that the user has already booted from the image of their schematic."""
 
 from collections.abc import Iterable, Mapping
+from typing import override
 
 import pulumi
 
@@ -33,14 +34,17 @@ class BareMetal(PlatformModule):
     creates_machines = uses_cluster_name = False
     moves_addresses = True
 
+    @override
     def provision(self, name: str, args: NodeArgs, opts: pulumi.ResourceOptions) -> ProvisionedNode:
         return ProvisionedNode(name, str(args.node.address), resources=())
 
     @staticmethod
+    @override
     def disks(topology: Topology, node: NodeModel, known: OutputsLookup) -> Iterable[ResizableDisk]:
         return ()
 
     @staticmethod
+    @override
     def environment(topology: Topology) -> Mapping[str, str | None]:
         return {}
 

@@ -3,7 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, ClassVar
+from typing import Any, ClassVar, override
 
 import pulumi
 
@@ -218,6 +218,7 @@ class PlatformModule(ABC):
     reboots: ClassVar[Mapping[str, str]] = {}
     """The stack file key for each machine property whose change needs a reboot. The node is drained for these."""
 
+    @override
     def __init_subclass__(cls) -> None:
         """Raise TypeError for a public member that overrides nothing."""
         members = {*vars(PlatformModule), *PlatformModule.__annotations__}

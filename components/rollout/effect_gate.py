@@ -6,6 +6,7 @@ import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable, Iterator
 from functools import partial
+from typing import override
 
 import pulumi
 
@@ -63,6 +64,7 @@ class EffectGate(EffectCheck):
         self._registry = context.registry
         self._unchanged = Once(self._inspect_unchanged_nodes)
 
+    @override
     async def record(self, node: Node, *, is_new: bool = False) -> None:
         await super().record(node, is_new=is_new)
         if is_new and node.name in self._state.nodes:
@@ -104,9 +106,11 @@ class EffectGate(EffectCheck):
             for fault in inspection.all_faults:
                 pulumi.log.warn(f"{name}: {fault}")
 
+    @override
     async def _desired_config(self, node: Node) -> str:
         return await self._registry.config_of(node.name)
 
+    @override
     async def _mark_gate(self, node: Node, *, is_new: bool) -> MarkGate:
         desired = await self._desired_config(node)
         if is_new or node.name not in self._state.nodes:

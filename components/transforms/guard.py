@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator,
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, override
 
 import pulumi
 from google.protobuf.message import Message
@@ -326,6 +326,7 @@ class GuardedComponent(pulumi.ComponentResource):
         super().__init__(type_token, name, None, opts)
 
     @property
+    @override
     def _transformations(self) -> list[pulumi.ResourceTransformation]:
         """The SDK stores the component's own and inherited transformations here, and applies them to its children."""
         return [partial(_run_transformation, transformation) for transformation in self._unguarded]

@@ -7,7 +7,7 @@ from contextlib import ExitStack, suppress
 from functools import reduce
 from itertools import pairwise
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 lazy import shlex
 lazy from dataclasses import fields
 
@@ -68,6 +68,7 @@ class Command(Documented):
         options = (param for param in self.params if isinstance(param, click.Option))
         return [name for option in options for name in (*option.opts, *option.secondary_opts)]
 
+    @override
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse the arguments, and correct the mistakes for which click has no suggestion or a misleading one."""
         if ctx.resilient_parsing:
@@ -107,6 +108,7 @@ class Command(Documented):
             if word in with_value and re.fullmatch(r"--?[A-Za-z]\S*|--", following):
                 ctx.fail(f"Option {word!r} requires an argument.")
 
+    @override
     def invoke(self, ctx: click.Context) -> int:
         """Run the command and return its exit code. An error gets a message instead of a traceback."""
         with ExitStack() as selection:  # the hints of an error need the stack too

@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Sequence
 from keyword import iskeyword
+from typing import override
 
 import click
 lazy from click.shell_completion import CompletionItem, shell_complete
@@ -48,16 +49,20 @@ Run `talos-stacks COMMAND --help` for details. Set NO_COLOR to disable colored o
 class _Root(Group):
     """Lists the commands from their table, and imports a command's module when it is asked for."""
 
+    @override
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(SUMMARIES)
 
+    @override
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         return import_command(cmd_name)
 
+    @override
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
         commands = [CompletionItem(name, help=text) for name, text in SUMMARIES.items() if name.startswith(incomplete)]
         return [*commands, *click.Command.shell_complete(self, ctx, incomplete)]
 
+    @override
     def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write help that fits on one screen."""
         (first, described), *others = COMMAND_GROUPS.items()

@@ -5,7 +5,7 @@
 
 from collections.abc import Mapping
 from itertools import takewhile
-from typing import Any
+from typing import Any, override
 lazy import shlex
 lazy import textwrap
 
@@ -93,12 +93,14 @@ class Documented(click.Command):
             epilog = f"{epilog.rstrip()}\n\n{EXIT_CODES}"
         super().__init__(name, epilog=epilog, **settings)
 
+    @override
     def format_help_text(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the first paragraph."""
         formatter.write_paragraph()
         with formatter.indentation():
             formatter.write_text((self.help or "").partition("\n\n")[0])
 
+    @override
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the sections. Examples are never wrapped, so that they can be pasted."""
         for section in (self.epilog or "").split("\n\n"):
@@ -130,10 +132,12 @@ class Group(Documented, click.Group):
         super().__init__(name, **settings)
         self._synonyms = synonyms or {}
 
+    @override
     def list_commands(self, ctx: click.Context) -> list[str]:
         """Return the subcommands in the order of their definition."""
         return list(self.commands)
 
+    @override
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Show the corrected command line if an option precedes the subcommand."""
         try:
@@ -147,6 +151,7 @@ class Group(Documented, click.Group):
             words = [*(names or ["COMMAND"]), *args[:start], *args[start + len(names) :]]
             ctx.fail(f"Options must follow the command: `{ctx.command_path} {shlex.join(words)}`")
 
+    @override
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:

@@ -1,7 +1,7 @@
 """A client for the Image Factory, for the requests that no Pulumi provider makes."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, override
 
 import httpx
 
@@ -38,6 +38,7 @@ class ImageFactory(JsonClient):
         except httpx.HTTPError, OSError:
             return None
 
+    @override
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> Exception:
         return FactoryError(message)
 

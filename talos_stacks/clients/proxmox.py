@@ -5,7 +5,7 @@ import re
 from collections.abc import Collection, Mapping
 from functools import partial
 from http import HTTPStatus
-from typing import Any
+from typing import Any, override
 from urllib.parse import quote, urljoin
 
 from talos_stacks.clients.http_clients import JsonClient, async_client, provider_verification
@@ -177,6 +177,7 @@ class Client(JsonClient):
                     raise ProxmoxError(error.status, f"the task {task} may still run: {reason}") from None
             await asyncio.sleep(poll_interval)
 
+    @override
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ProxmoxError:
         if status == HTTPStatus.UNAUTHORIZED:
             message = describe_rejection(message, "proxmoxApiToken")

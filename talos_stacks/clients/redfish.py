@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
 from itertools import count
-from typing import Any, NoReturn
+from typing import Any, NoReturn, override
 from urllib.parse import urlsplit
 
 import requests
@@ -109,6 +109,7 @@ class RedfishSystem:
     """False while the power state changes."""
     boots_from_cd: bool
 
+    @override
     def __str__(self) -> str:
         parts = (self.model, self.serials and f"serial number {self.serials[0]}", self.uuid and f"UUID {self.uuid}")
         return ", ".join(part for part in parts if part) or "a server without a serial number or UUID"
@@ -366,8 +367,10 @@ class _VerifyingAdapter(HTTPAdapter):
         super().__init__()
         self._options = options
 
+    @override
     def build_connection_pool_key_attributes(self, request: Any, verify: Any, cert: Any = None) -> Any:
         return super().build_connection_pool_key_attributes(request, verify, cert)[0], self._options
 
+    @override
     def cert_verify(self, conn: Any, url: Any, verify: Any, cert: Any) -> None:
         pass

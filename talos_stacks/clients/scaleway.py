@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from http import HTTPStatus
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.clients.http_clients import JsonClient, async_client
 from talos_stacks.clients.rejected_logins import describe_rejection
@@ -80,6 +80,7 @@ class Client(JsonClient):
             if not entries or count >= total:
                 return
 
+    @override
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> ScalewayError:
         if status == HTTPStatus.UNAUTHORIZED:
             message = describe_rejection(message, "scalewaySecretKey")

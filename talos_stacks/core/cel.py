@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
-from typing import Any
+from typing import Any, override
 
 import celpy
 from celpy.celparser import CELParseError
@@ -44,11 +44,13 @@ class _MeteredEvaluator(Evaluator):
 
     steps: Iterator[int]
 
+    @override
     def sub_evaluator(self, ast: Tree[Token]) -> Evaluator:
         evaluator = _MeteredEvaluator(ast, self.activation)
         evaluator.steps = self.steps
         return evaluator
 
+    @override
     def visit_children(self, tree: Tree[Token]) -> list[Any]:
         self._step()
         values = super().visit_children(tree)
@@ -56,6 +58,7 @@ class _MeteredEvaluator(Evaluator):
             self._step_through(values)
         return values
 
+    @override
     def member_dot_arg(self, tree: Tree[Token]) -> Any:
         """Stop ``all`` and ``exists`` at the deciding item. The library also doubles its message with each error."""
         if tree.children[1] not in ("all", "exists"):

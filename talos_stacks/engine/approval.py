@@ -9,7 +9,7 @@ import zipfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self
+from typing import Self, override
 
 from talos_stacks.clients.git_host import GitHostClient, require_variable
 from talos_stacks.core.errors import CliError
@@ -42,6 +42,7 @@ class PlanId:
             )
         return cls(*match.groups())
 
+    @override
     def __str__(self) -> str:
         return f"{self.run}-{self.attempt}-{self.states}"
 

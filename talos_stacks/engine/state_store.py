@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import islice
-from typing import Any
+from typing import Any, override
 from urllib.parse import parse_qsl, urlsplit
 
 import obstore
@@ -120,6 +120,7 @@ class StateBackup:
     def resources(self) -> int:
         return len(self.deployment.get("resources") or ())
 
+    @override
     def __str__(self) -> str:
         return f"{self.timestamp} with {plural(self.resources, 'resource')}"
 

@@ -7,7 +7,7 @@ Rules" in Cilium's system requirements. A value that is missing or unreadable, s
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network
-from typing import Any, Literal
+from typing import Any, Literal, override
 
 from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machinery.values import get
@@ -30,6 +30,7 @@ class Port:
     protocol: Literal["tcp", "udp"]
     purpose: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.number}/{self.protocol} ({self.purpose})"
 

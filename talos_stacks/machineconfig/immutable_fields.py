@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
@@ -151,6 +151,7 @@ class ImmutableChange:
     def is_cluster_wide(self) -> bool:
         return self.setting[0] in ("cluster", ENCRYPTION_KIND)
 
+    @override
     def __str__(self) -> str:
         """Return a one-line description that contains no config values."""
         return f"{self.location} has changed: {self.consequence}"

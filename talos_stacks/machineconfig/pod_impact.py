@@ -13,7 +13,7 @@ block/volume_config.go and cri/seccomp_profile_file.go.
 import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.ports import KUBEPRISM_PORT, KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.findings import Path
@@ -106,6 +106,7 @@ class PodImpact:
     """Continues the sentence that starts with the location."""
     hint: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.location} {self.consequence}; {self.hint}"
 

@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.secrets.formats import (
     SWITCHES,
@@ -137,12 +137,15 @@ class Redacted:
     value: Any = field(repr=False)
     certain: bool = True
 
+    @override
     def __eq__(self, other: object) -> bool:
         return bool(self.value == unredacted(other))
 
+    @override
     def __hash__(self) -> int:
         raise TypeError("a redacted value is not hashable")
 
+    @override
     def __str__(self) -> str:
         return "(secret)" if self.certain else "(not shown)"
 

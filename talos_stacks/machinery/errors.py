@@ -1,6 +1,7 @@
 """The errors and warnings about a config, and the exceptions for an invalid patch, machine config or secrets file."""
 
 from dataclasses import dataclass, replace
+from typing import override
 
 from talos_stacks.findings import Path
 
@@ -24,6 +25,7 @@ class ConfigProblem:
     subject: str = ""
     """The document or section that the message is about. In a conflict, this is not the document of ``path``."""
 
+    @override
     def __str__(self) -> str:
         """Return a line such as ``patch 0: v1alpha1 document: line 3: machine.hostname is an unknown key``."""
         line = () if self.line is None else (f"line {self.line}",)

@@ -11,7 +11,7 @@ import tempfile
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE, REHEARSAL_FOLDER
 from talos_stacks.project.git_ignore import keep_out_of_git
@@ -50,6 +50,7 @@ class Run:
         if not STACK_NAME.fullmatch(self.stack):
             raise ValueError(f"{self.stack!r} is not a valid stack name")
 
+    @override
     def __str__(self) -> str:
         return f"the lab for stack {self.stack}"
 

@@ -7,6 +7,7 @@ from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from typing import override
 
 from talos_stacks.clients.talos.machine_config import declared
 from talos_stacks.core import tokens
@@ -136,6 +137,7 @@ def _lines_of(text: str) -> list[str]:
 class _DeployedConfig(FinalConfig):
     """A config from the state. No patch is known for its values."""
 
+    @override
     def _locate(self, title: str, path: Path, value: str) -> tuple[Path, str, int | None]:
         return path, "", None
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core import tokens
 from talos_stacks.state.index import StateIndex
@@ -124,6 +124,7 @@ class VmMigration:
             return None
         return cls(outputs["nodeName"], inputs["nodeName"], is_live=not inputs.get("reboot"))
 
+    @override
     def __str__(self) -> str:
         kind = "live" if self.is_live else "offline, behind a drain"
         return f"{self.source} -> {self.target}, {kind}"

@@ -12,7 +12,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field, is_dataclass
 from pathlib import Path
 from types import UnionType
-from typing import Any, get_args, get_origin, get_type_hints
+from typing import Any, get_args, get_origin, get_type_hints, override
 
 from talos_stacks.core.internal_variables import INPUTS_REPORT
 from talos_stacks.state.differences import Differences
@@ -72,6 +72,7 @@ class OpenRecord:
     way_out: str
     is_held: bool = False
 
+    @override
     def __str__(self) -> str:
         return f"{self.node}: {self.cause}; {self.way_out}"
 

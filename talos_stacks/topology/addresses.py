@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from typing import override
 
 _UNUSABLE = {
     kind: tuple(map(ip_network, ranges.split()))
@@ -67,5 +68,6 @@ class Endpoint:
         except ValueError:
             return None
 
+    @override
     def __str__(self) -> str:
         return self.url

@@ -5,7 +5,7 @@ import platform
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from tools.bench.sections import replace_section
 
@@ -21,6 +21,7 @@ class Usage(NamedTuple):
     cpu: float
     memory: float
 
+    @override
     def __str__(self) -> str:
         """Return the text for a table cell."""
         return f"{self.wall:.2f} s ({self.cpu:.2f} s CPU, {self.memory:.0f} MB)"

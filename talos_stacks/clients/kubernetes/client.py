@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Any, Self
+from typing import Any, Self, override
 
 import httpx
 
@@ -166,6 +166,7 @@ class Client(JsonClient):
         options = {"preconditions": {"uid": uid}} if uid else {}
         await self._request("DELETE", path, json={"propagationPolicy": "Background", **options})
 
+    @override
     async def _send(self, method: str, path: str, **options: Any) -> httpx.Response:
         """Name the field manager in each write that has none, because pruning keeps what an unknown one has changed."""
         if method in _MANAGED_METHODS:
@@ -173,6 +174,7 @@ class Client(JsonClient):
             options["params"] = {"fieldManager": FIELD_MANAGER, **httpx.QueryParams(query), **options.get("params", {})}
         return await super()._send(method, path, **options)
 
+    @override
     def _error(self, status: int | None, message: str, body: Mapping[str, Any]) -> KubernetesError:
         try:
             details = (body.get("details") or {}).get("causes") or ()

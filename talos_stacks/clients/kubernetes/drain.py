@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError
 from talos_stacks.clients.kubernetes.controllers import Controller, Controllers, controllers_of
@@ -263,6 +263,7 @@ class EvictedPod:
     hint: str = field(default=_HINT, compare=False)
     """What to do if it cannot be evicted."""
 
+    @override
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 

@@ -4,7 +4,7 @@ import re
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.clients.kubernetes.client import Client, KubernetesError, unless_not_found
 
@@ -23,6 +23,7 @@ class Reference:
     name: str
     group: str = ""
 
+    @override
     def __str__(self) -> str:
         """``ConfigMap default/hello``."""
         return f"{self.kind} {'/'.join(filter(None, (self.namespace, self.name)))}"

@@ -1,6 +1,7 @@
 """The HTTP transport to a cluster's API servers. Proxies from the environment are never used."""
 
 import ssl
+from typing import override
 
 import httpx
 
@@ -10,6 +11,7 @@ from talos_stacks.clients.talos import address_map, tls
 class ApiTransport(httpx.AsyncHTTPTransport):
     """Verifies a host from ``remoteAccess`` as an API server of the cluster, until an update has added its name."""
 
+    @override
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         """Send a request. A failed handshake has sent nothing, so any request can be repeated."""
         try:

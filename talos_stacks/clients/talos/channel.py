@@ -11,7 +11,7 @@ import ssl
 import struct
 from itertools import groupby
 from operator import itemgetter
-from typing import Any
+from typing import Any, override
 
 from grpclib import client
 from grpclib.config import Configuration
@@ -130,9 +130,11 @@ _TLS_BUFFER = 32 * 1024
 class NoDetails(StatusDetailsCodecBase):
     """Ignore status details, which Talos does not use. grpclib's codec and Pulumi both define google.rpc.Status."""
 
+    @override
     def encode(self, status: Status, message: str | None, details: object) -> bytes:
         return b""
 
+    @override
     def decode(self, status: Status, message: str | None, data: bytes) -> None:
         """Discard the details."""
 
@@ -158,6 +160,7 @@ class Channel(client.Channel):
         """Return whether a connection is open and its TLS handshake is complete."""
         return self._connected
 
+    @override
     async def _create_connection(self) -> H2Protocol:
         try:
             return await super()._create_connection()
@@ -166,6 +169,7 @@ class Channel(client.Channel):
             error.__traceback__ = None
             raise
 
+    @override
     def _protocol_factory(self) -> H2Protocol:
         # asyncio calls this after the TCP handshake and before the TLS handshake.
         self.accepted += 1
@@ -173,6 +177,7 @@ class Channel(client.Channel):
 
 
 class _MergingProtocol(H2Protocol):
+    @override
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Let h2 accept merged frames. The peer is not told, and keeps sending frames of the default size."""
         super().connection_made(transport)
@@ -183,6 +188,7 @@ class _MergingProtocol(H2Protocol):
             tls._ssl_buffer = bytearray(_TLS_BUFFER)
             tls._ssl_buffer_view = memoryview(tls._ssl_buffer)
 
+    @override
     def data_received(self, data: bytes) -> None:
         super().data_received(self._merger.feed(data))
 

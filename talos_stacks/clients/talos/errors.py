@@ -7,6 +7,7 @@ import re
 import socket
 import ssl
 from collections.abc import Iterator
+from typing import override
 
 from grpclib.const import Status
 
@@ -64,6 +65,7 @@ class TalosError(Exception):
         """Whether the call was sent and then interrupted, so that only its response may have been lost."""
         return self.was_sent and self.code in INTERRUPTED
 
+    @override
     def __str__(self) -> str:
         line = f"{self.node}: {self.message} ({self.code.name})"
         return f"{line}; {self.hint}" if self.hint else line
@@ -77,6 +79,7 @@ class WrongMachineError(TalosError):
         hint = f"check the address, the stack and the credentials ({MANUAL})"
         super().__init__(node, Code.INVALID_ARGUMENT, message, hint=hint)
 
+    @override
     def __str__(self) -> str:
         return f"{self.node}: {self.message}; {self.hint}"
 
@@ -132,6 +135,7 @@ class NotReady(Exception):  # noqa: N818 - describes the state of a node, not a 
         self.also = also
         super().__init__(node, waiting_for, self.seen, hint)
 
+    @override
     def __str__(self) -> str:
         """Return one line for each node."""
         line = f"{self.node}: waited {self.waited:.0f} s for {self.waiting_for}; last seen: {self.seen}; {self.hint}"

@@ -9,6 +9,7 @@ import asyncio
 import errno
 import ssl
 from dataclasses import dataclass
+from typing import override
 
 from google.protobuf.empty_pb2 import Empty
 from grpclib.events import SendRequest, listen
@@ -240,6 +241,7 @@ class RoutedChannel(Channel):
             return False
         return True
 
+    @override
     async def _create_connection(self) -> H2Protocol:
         if not (self._may_proxy and address_map.talos_endpoints(*self._target)):
             self.endpoint, self.search = "", None
@@ -252,6 +254,7 @@ class RoutedChannel(Channel):
         self.endpoint, self.search = route.endpoint, None
         return route.channel.detach()
 
+    @override
     def _protocol_factory(self) -> H2Protocol:
         address_map.record_direct(self._target[0])
         return super()._protocol_factory()

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, cast
+from typing import Any, cast, override
 
 import grpc
 from pulumi.provider.experimental import provider as sdk
@@ -128,13 +128,16 @@ class Plugin(sdk.Provider):
         self._save_cluster: Callable[[], Awaitable[None]] | None = None
         self._snapshot: DestroySnapshot | None = None
 
+    @override
     async def check_config(self, request: sdk.CheckRequest) -> sdk.CheckResponse:
         return sdk.CheckResponse(request.new_inputs, [])
 
+    @override
     async def diff_config(self, request: sdk.DiffRequest) -> sdk.DiffResponse:
         """Let the engine do the diff, because the SDK encodes ``changes=True`` as the value for "no changes"."""
         return sdk.DiffResponse()
 
+    @override
     async def configure(self, request: sdk.ConfigureRequest) -> sdk.ConfigureResponse:
         config = plain(request.args)
         add_credentials(config)
@@ -166,6 +169,7 @@ class Plugin(sdk.Provider):
         self._open_ports = checked.ports.opened
         self._snapshot = checked.snapshot
 
+    @override
     async def invoke(self, request: sdk.InvokeRequest) -> sdk.InvokeResponse:
         """Remember the VMs that this update will delete, to check each after its node's removal."""
         if request.tok != GUARD_VMS:
@@ -175,6 +179,7 @@ class Plugin(sdk.Provider):
         self._require_own_vm = vms.require_own_vm
         return sdk.InvokeResponse()
 
+    @override
     async def check(self, request: sdk.CheckRequest) -> sdk.CheckResponse:
         """Validate the inputs. ``Servicer`` adds them to the response."""
         inputs = plain(request.new_inputs)
@@ -185,6 +190,7 @@ class Plugin(sdk.Provider):
                 self._roster |= Roster.parse(roster)
         return sdk.CheckResponse(None, [sdk.CheckFailure(*failure) for failure in failures])
 
+    @override
     async def diff(self, request: sdk.DiffRequest) -> sdk.DiffResponse:
         inputs = plain(request.new_inputs)
         response = resource_of(request.urn).diff(plain(request.old_state), inputs)
@@ -192,6 +198,7 @@ class Plugin(sdk.Provider):
             return difference([REPEAT])
         return response
 
+    @override
     async def create(self, request: sdk.CreateRequest) -> sdk.CreateResponse:
         """Create a resource. Its ID is its name."""
         if request.preview:
@@ -201,6 +208,7 @@ class Plugin(sdk.Provider):
         properties = with_changes(request.properties, await self._interruptible(operation))
         return sdk.CreateResponse(request.urn.rpartition("::")[2], properties)
 
+    @override
     async def update(self, request: sdk.UpdateRequest) -> sdk.UpdateResponse:
         state, inputs = plain(request.olds), plain(request.news)
         if request.preview:
@@ -208,6 +216,7 @@ class Plugin(sdk.Provider):
         operation = resource_of(request.urn).update(state, inputs, self._call(request.urn))
         return sdk.UpdateResponse(with_changes(request.news, await self._interruptible(operation)))
 
+    @override
     async def read(self, request: sdk.ReadRequest) -> sdk.ReadResponse:
         """Read a resource's live state, using the inputs of the last update."""
         outputs = plain(request.properties)
@@ -230,6 +239,7 @@ class Plugin(sdk.Provider):
                     f" {expiry:%Y-%m-%d}; renew it with `talos-stacks recover`, and refresh again",
                 )
 
+    @override
     async def delete(self, request: sdk.DeleteRequest) -> None:
         state = plain(request.properties)
         self._remember_control_planes(state)
@@ -255,6 +265,7 @@ class Plugin(sdk.Provider):
         except SnapshotError as error:
             raise OperationError(f"no node was erased: {error}") from None
 
+    @override
     async def cancel(self) -> None:
         """Cancel the running operations after an interrupt. The next update resumes them."""
         for task in self._running:
@@ -311,7 +322,8 @@ class Plugin(sdk.Provider):
 class Servicer(ProviderServicer):
     """The SDK's servicer, except that expected errors reach the user as plain messages without a traceback."""
 
-    async def Configure(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    async def Configure(self, request: Any, context: Any) -> Any:
         """Store the provider configuration, and check a destroy. The SDK does not pass on the provider's URN."""
         response = await _plain_errors(super().Configure(request, context), context)
         try:
@@ -320,14 +332,16 @@ class Servicer(ProviderServicer):
             await context.abort(grpc.StatusCode.UNKNOWN, address_hints_for(request.urn, f"\n{error}"))
         return response
 
-    async def Check(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    async def Check(self, request: Any, context: Any) -> Any:
         """Validate the inputs, and copy them to the response as they are, which saves encoding them again."""
         request.ClearField("olds")
         response = await _plain_errors(super().Check(request, context), context, request.urn)
         response.inputs.CopyFrom(request.news)
         return response
 
-    async def Diff(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    async def Diff(self, request: Any, context: Any) -> Any:
         """Compare the inputs with the state. Its outputs can still name a hold that an earlier update has ended."""
         state, last_inputs = request.olds.fields, request.old_inputs.fields
         if HELD in state and HELD in last_inputs:
@@ -336,16 +350,20 @@ class Servicer(ProviderServicer):
             del state[HELD]
         return await _plain_errors(super().Diff(request, context), context, request.urn)
 
-    async def Create(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    async def Create(self, request: Any, context: Any) -> Any:
         return await _plain_errors(super().Create(request, context), context, request.urn)
 
-    async def Update(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    async def Update(self, request: Any, context: Any) -> Any:
         return await _plain_errors(super().Update(request, context), context, request.urn)
 
-    async def Read(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    async def Read(self, request: Any, context: Any) -> Any:
         return await _plain_errors(super().Read(request, context), context, request.urn)
 
-    async def Delete(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    async def Delete(self, request: Any, context: Any) -> Any:
         """Delete a resource using its latest inputs. Its outputs have the settings from its last real change."""
         for name, value in request.old_inputs.fields.items():
             request.properties.fields[name].CopyFrom(value)

@@ -10,6 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import cache, partial
 from pathlib import Path
+from typing import override
 
 from talos_stacks.core.errors import CliError
 from talos_stacks.project import revisions
@@ -49,12 +50,15 @@ class TreeInputs(Mapping[str, bytes | Link]):
         self._entries = {name: (mode, object_id) for name, mode, object_id in entries if _is_input(name)}
         self._read = cache(partial(_content, project))
 
+    @override
     def __getitem__(self, name: str) -> bytes | Link:
         return self._read(*self._entries[name])
 
+    @override
     def __iter__(self) -> Iterator[str]:
         return iter(self._entries)
 
+    @override
     def __len__(self) -> int:
         return len(self._entries)
 

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from importlib import metadata, util
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 import grpc
 import psutil
@@ -55,7 +55,8 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         self._engine = engine
         self._programs: list[subprocess.Popen[bytes]] = []
 
-    def GetRequiredPackages(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def GetRequiredPackages(self, request: Any, context: Any) -> Any:
         """Return the plugins for ``pulumi install``, and fail if ``pip list`` fails.
 
         That command takes half a second, so it runs only if pip is not in its usual place.
@@ -72,7 +73,8 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         plugins = required_plugins(*folders) if is_installing else []
         return language_pb2.GetRequiredPackagesResponse(packages=plugins)
 
-    def Run(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def Run(self, request: Any, context: Any) -> Any:
         """Run the program once and report its exit status."""
         venv = virtualenv(request.info, context)
         settings = {
@@ -99,7 +101,8 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
             return language_pb2.RunResponse(bail=bool(code))
         return language_pb2.RunResponse(error=f"program exited with non-zero exit code: {max(code, -1)}")
 
-    def Cancel(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def Cancel(self, request: Any, context: Any) -> Any:
         """Interrupt the program, and with it any hook that is waiting."""
         for program in self._programs:
             interrupt_program(program)
@@ -110,22 +113,27 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
         for program in self._programs:
             program.kill()
 
-    def GetPluginInfo(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def GetPluginInfo(self, request: Any, context: Any) -> Any:
         return plugin_pb2.PluginInfo()
 
-    def About(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def About(self, request: Any, context: Any) -> Any:
         return language_pb2.AboutResponse(executable=sys.executable, version=platform.python_version())
 
-    def GetProgramDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def GetProgramDependencies(self, request: Any, context: Any) -> Any:
         packages = sorted({(d.metadata["Name"], d.version) for d in metadata.distributions()})
         dependencies = [language_pb2.DependencyInfo(name=name, version=version) for name, version in packages]
         return language_pb2.GetProgramDependenciesResponse(dependencies=dependencies)
 
-    def GenerateProgram(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def GenerateProgram(self, request: Any, context: Any) -> Any:
         """Generate no code for ``pulumi import``, because imported resources are declared in the stack file."""
         return language_pb2.GenerateProgramResponse(source={"__main__.py": b"# declare what was imported by hand\n"})
 
-    def InstallDependencies(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def InstallDependencies(self, request: Any, context: Any) -> Any:
         """Run the steps of ``pulumi install`` with their output, and stop at the first one that fails."""
         for step, command in installation_steps(request.info):
             yield language_pb2.InstallDependenciesResponse(stdout=f"{step.capitalize()}...\n".encode())
@@ -138,7 +146,8 @@ class LanguageHost(language_pb2_grpc.LanguageRuntimeServicer):
                 problem = f"`{' '.join(command)}` has exit status {result.returncode}"
                 context.abort(grpc.StatusCode.UNKNOWN, f"{step}: {problem}")
 
-    def RuntimeOptionsPrompts(self, request: Any, context: Any) -> Any:  # noqa: N802
+    @override
+    def RuntimeOptionsPrompts(self, request: Any, context: Any) -> Any:
         return language_pb2.RuntimeOptionsResponse()
 
 

@@ -11,6 +11,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from typing import override
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.talos import (
@@ -65,6 +66,7 @@ class StagingTrial(ConfigTrial):
         super().__init__(move.old, tried, seconds, credentials, wait_options)
         self._move, self._staged = move, staged
 
+    @override
     async def _keep(self, client: Client) -> bool:
         """Staging a config stops the timer, and leaves the tried one active."""
         if not await self._is_tried(client):
@@ -79,6 +81,7 @@ class AddressTrial(StagingTrial):
     The text of a tried config is unique, so only the node itself can return it.
     """
 
+    @override
     async def _connect(self, query: Callable[[Client], Awaitable[bool | Unmet]]) -> bool | Unmet | None:
         """Query the new address. The old one only counts after the revert, because a VM keeps it during the trial."""
         result = await self._connect_to(self._move.new, query)

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import override
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.hardware import Content, read_contents
@@ -34,6 +35,7 @@ class DiskIdentity:
             return False
         return not self.bus_path or _without_host_number(self.bus_path) == _without_host_number(disk.bus_path)
 
+    @override
     def __str__(self) -> str:
         """Return the values that are set, such as ``serial S1, WWID naa.5``."""
         values = {"serial": self.serial, "WWID": self.wwid, "bus path": self.bus_path}

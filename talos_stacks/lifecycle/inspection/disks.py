@@ -7,6 +7,7 @@ import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import override
 
 from talos_stacks.clients.talos import hardware
 from talos_stacks.clients.talos.hardware import MBR, Disk, Hardware, VolumeStatus, selector_fields
@@ -208,6 +209,7 @@ class VolumeRoom:
     def can_grow(self) -> bool:
         return self.grown_size - self.size > _NOTICEABLE
 
+    @override
     def __str__(self) -> str:
         return f"has {self.size / 2**30:.0f} GiB, but its disk has room for {self.grown_size / 2**30:.0f} GiB"
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from typing import override
 
 from talos_stacks.machineconfig.checks.waivers import NODE_FAULT
 from talos_stacks.topology import Node, Topology
@@ -24,6 +25,7 @@ class Fault:
     destroys_data: bool = field(default=False, compare=False)
     """Only a waiver that names both the node and the subject accepts it."""
 
+    @override
     def __str__(self) -> str:
         return f"{self.subject}: {self.problem}; {self.hint}"
 

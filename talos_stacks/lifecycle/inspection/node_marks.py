@@ -8,7 +8,7 @@ Sources: controllers/k8s/node_apply.go in Talos v1.10 to v1.14, and admitNode in
 import json
 from collections.abc import Iterable, Iterator, Set
 from dataclasses import dataclass
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
@@ -37,6 +37,7 @@ class Mark(NamedTuple):
     value: str
     effect: str = ""
 
+    @override
     def __str__(self) -> str:
         """Name it without its value, which may be a secret."""
         return f"{'taint' if self.effect else 'label'} {self.key}"

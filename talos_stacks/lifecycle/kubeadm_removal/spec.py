@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
-from typing import Any, Self
+from typing import Any, Self, override
 
 from talos_stacks.lifecycle.inputs import check_inputs, wire
 from talos_stacks.lifecycle.node.spec import KubeadmMachine, NodeRef, NodeTask, read_machine, write_machine
@@ -21,6 +21,7 @@ class KubeadmRemoval(NodeTask):
     server: str = field(default="", metadata=wire("server", str))
 
     @classmethod
+    @override
     def of(cls, values: Mapping[str, Any]) -> Self:
         """Parse validated inputs or a state. The machine is marked as kubeadm's if it is a control plane."""
         removal = super().of(values)

@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import override
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes, pods
 from talos_stacks.clients.kubernetes.objects import last_warning
@@ -47,6 +48,7 @@ class Connection:
     def involves(self, node: Node) -> bool:
         return node == self.node or node.is_at(self.server.address, self.server.name)
 
+    @override
     def __str__(self) -> str:
         return f"{self.server.name} cannot reach a pod on {self.node.name}: {self.failure}"
 

@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from typing import override
 from urllib.parse import urlsplit
 
 from talos_stacks.core.secrets.formats import CERTIFICATE
@@ -100,6 +101,7 @@ class Member:
     addresses: tuple[str, ...]
     id: int = 0
 
+    @override
     def __str__(self) -> str:
         return f"{self.name or 'unnamed'} ({', '.join(self.addresses)})"
 

@@ -6,7 +6,7 @@ import io
 import os
 import queue
 from collections.abc import AsyncIterator, Callable, Iterable
-from typing import Any, BinaryIO
+from typing import Any, BinaryIO, override
 
 import pyrage
 
@@ -59,6 +59,7 @@ class _VerifyingReader(io.BufferedIOBase):
         self._database = database
         self._current = io.BytesIO()
 
+    @override
     def read(self, size: int | None = -1) -> bytes:
         while not (part := self._current.read(size)):
             try:
@@ -179,6 +180,7 @@ class _CallbackWriter(io.BufferedIOBase):
     def __init__(self, consume: Callable[[bytes], object]) -> None:
         self._consume = consume
 
+    @override
     def write(self, chunk: Any) -> int:
         self._consume(chunk)
         return len(chunk)

@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from http import HTTPStatus
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError, unless_not_found
 from talos_stacks.clients.kubernetes.objects import Object, Objects, find_contained_object
@@ -30,6 +30,7 @@ class AccessObject:
     name: str
     content: Mapping[str, Any] = field(default_factory=dict)
 
+    @override
     def __str__(self) -> str:
         """``RoleBinding talos-access/reader``."""
         return f"{self.kind} {self.name if self._is_namespace else f'{NAMESPACE}/{self.name}'}"

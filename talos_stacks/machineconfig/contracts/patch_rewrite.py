@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cache
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path, format_path, join_names
@@ -55,6 +55,7 @@ class ManualStep:
     is_required: bool = True
     """Whether the contract rejects the field. Otherwise it is only deprecated."""
 
+    @override
     def __str__(self) -> str:
         """Return the field and its replacement, without any value."""
         return f"{format_path(self.path)} is replaced by {self.replacement}"

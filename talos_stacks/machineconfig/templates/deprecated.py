@@ -6,7 +6,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import ip_network
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.findings import Finding, Location
 from talos_stacks.machineconfig.ingress import Ingress, Subnets
@@ -27,6 +27,7 @@ class Format1Facts(NodeFacts):
     """The facts for patches of the release that had ``facts.interface``, where ``facts.link`` meant something else."""
 
     @cached_property
+    @override
     def link(self) -> Link | None:
         """The bond or VLAN that holds the node's address, or None for a single port."""
         return self.topology.link_of(self.node)

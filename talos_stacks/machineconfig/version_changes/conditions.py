@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core import limits
 from talos_stacks.machineconfig.containerd import ignored_server_settings
@@ -195,6 +195,7 @@ class _NewerDocument(Document):
     text that it was given, so Talos 1.14 finds it (controllers/config/persistence.go of v1.13.9).
     """
 
+    @override
     def encode(self, release: Release) -> dict[str, Any]:
         """Return the values as the newest release serializes them."""
         return super().encode(max(release, DEFAULT_RELEASE))

@@ -2,6 +2,7 @@
 
 import re
 from dataclasses import dataclass
+from typing import override
 
 type Release = tuple[int, int, int]
 """A Talos release as the port of its library compares it."""
@@ -21,6 +22,7 @@ class Contract:
     major: int
     minor: int
 
+    @override
     def __str__(self) -> str:
         """Return ``v1.13``."""
         return f"v{self.major}.{self.minor}"
@@ -38,6 +40,7 @@ class Version:
     minor: int
     patch: int
 
+    @override
     def __str__(self) -> str:
         """Return ``v1.13.9``."""
         return f"v{self.major}.{self.minor}.{self.patch}"

@@ -4,7 +4,7 @@ import re
 import unicodedata
 from copy import copy
 from functools import lru_cache
-from typing import Any
+from typing import Any, override
 
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
@@ -94,15 +94,18 @@ class _Composer(_DeferredResolver, _Parser):  # type: ignore[misc]
 class _SlowComposer(_DeferredResolver, yaml.SafeLoader):  # type: ignore[misc]
     """Composes nodes with PyYAML's parser, changed to read ``[::1]`` and the key in ``{1:, 2: 3}`` as plain scalars."""
 
+    @override
     def check_value(self) -> bool:
         """Return whether ``:`` starts a value. It does not if it is the first character of a flow list item."""
         starts = self.buffer[: self.pointer].rstrip()[-1:] in ("[", ",")
         return not (self.flow_level and starts and self._is_non_space(self.peek(1))) and bool(super().check_value())
 
+    @override
     def check_plain(self) -> bool:
         """Return whether a plain scalar starts here."""
         return bool(super().check_plain()) or (self.peek() == ":" and self._is_non_space(self.peek(1)))
 
+    @override
     def scan_plain(self) -> Any:
         """Scan a plain scalar. In flow style, ``:`` ends it only if a space follows."""
         match = _FLOW_SCALAR.match(self.buffer, self.pointer) if self.flow_level else None

@@ -10,7 +10,7 @@ from calendar import monthrange
 from decimal import Decimal
 from functools import lru_cache
 from math import isfinite
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.machinery.yaml.booleans import BOOLEANS, YAML_1_1_BOOLEANS
 
@@ -91,10 +91,12 @@ class Verbatim(str):
 
     __slots__ = ()
 
+    @override
     def __eq__(self, other: object) -> bool:
         """Never equal a plain string."""
         return isinstance(other, Verbatim) and str(self) == str(other)
 
+    @override
     def __hash__(self) -> int:
         """Hash like a plain string. Both can be separate keys of one map."""
         return hash(str(self))

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.secrets.formats import assigns_secret, has_credential, has_secret_format
 from talos_stacks.core.trees import walk
@@ -35,6 +35,7 @@ class ReportLine:
     value: str
     description: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.location}{f' = {self.value}' if self.value else ''}: {self.description}"
 
@@ -46,6 +47,7 @@ class Waived:
     finding: Finding
     reason: str
 
+    @override
     def __str__(self) -> str:
         return f"{replace(self.finding, hint='waived')}: {self.reason}"
 

@@ -8,7 +8,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain, count
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.findings import join_names
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY
@@ -40,6 +40,7 @@ class Key:
     name: str = ""
     secret: str = field(default="", repr=False)
 
+    @override
     def __str__(self) -> str:
         """Return the provider and the name, as in ``secretbox key2``."""
         return f"{self.provider} {self.name}".strip()
@@ -71,6 +72,7 @@ class Entry:
             return tuple(dict.fromkeys((encrypting[0], *usable)))
         return (_NEW_KEY, *usable)
 
+    @override
     def __str__(self) -> str:
         """Return the resources and the keys, without a secret."""
         return f"[{', '.join(self.resources)}: {', '.join(map(str, self.keys))}]"
@@ -81,6 +83,7 @@ class _PlaintextEntry(Entry):
     """An entry for resources that Talos cannot decrypt with any key."""
 
     @property
+    @override
     def kept(self) -> tuple[Key, ...]:
         return (_PLAINTEXT,)
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS
 from talos_stacks.migration.kubeadm.objects import Object
@@ -48,6 +48,7 @@ class Leftover:
     uid: str
     kind: str
 
+    @override
     def __str__(self) -> str:
         """Return a description such as ``ConfigMap kube-system/kubeadm-config``."""
         parts = self.path.split("/")

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.findings import Path as ConfigPath
 from talos_stacks.machineconfig import Patch, Plan
@@ -188,6 +188,7 @@ class _References(SecretCollector):
         super().__init__()
         self._by_text = inclusions
 
+    @override
     def extract(self, title: str, path: ConfigPath, value: Any) -> Any:
         """Return a copy with a reference in place of each placeholder and each included text."""
         if isinstance(value, dict):

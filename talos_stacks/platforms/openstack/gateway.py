@@ -2,7 +2,7 @@
 
 import contextlib
 from collections.abc import Collection, Iterator
-from typing import cast
+from typing import cast, override
 
 from talos_stacks.clients.openstack import CloudError, FloatingIp
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT, PortForward
@@ -67,11 +67,13 @@ class OpenStackGateway(Gateway):
         self._other_subnets: set[str] | None = None
 
     @classmethod
+    @override
     def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
         """Return whether the stack has a gateway. Pulumi manages its forwards in no mode."""
         return cast(OpenStackSettings, topology.platform).gateway is not None
 
     @classmethod
+    @override
     async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:
         """Return the forwards, without times. Raises PortForwardError."""
         settings = cast(OpenStackSettings, topology.platform)
@@ -82,25 +84,31 @@ class OpenStackGateway(Gateway):
         return dict.fromkeys(forwards, "")
 
     @staticmethod
+    @override
     def is_exposing(forward: PortForward) -> bool:
         """Return whether the forward leads to the Talos API. Security groups decide about the other ports."""
         return forward.private == TALOS_API_PORT
 
+    @override
     async def forwards(self) -> set[PortForward]:
         """Return the forwards of the floating IP. ``open`` reports one that is unusable."""
         return set(await self._floating_ip.rules_if_usable())
 
+    @override
     async def add(self, forward: PortForward) -> bool:
         """Create one forward into the subnet, and return whether Neutron has accepted it."""
         return await self._floating_ip.add(forward, await self._find_subnet())
 
+    @override
     async def remove(self, forwards: Collection[PortForward]) -> None:
         """Delete these forwards, if they lead into the subnet."""
         await self._floating_ip.close(forwards, self._subnet)
 
+    @override
     def translate_errors(self) -> contextlib.AbstractContextManager[None]:
         return _translate_errors(self._settings)
 
+    @override
     async def open(self, forwards: Collection[PortForward]) -> str:
         """Create the missing forwards. Return why one was rejected, or an empty string."""
         if not self._settings.port_forward_mode:
@@ -117,11 +125,13 @@ class OpenStackGateway(Gateway):
             )
         return await self._floating_ip.open(forwards, subnet)
 
+    @override
     async def keep_existing(self) -> None:
         """With ``open: true``, let ``close`` leave the forwards that exist now. A lost state knows no node."""
         if self._settings.port_forward_mode is True:
             self._kept = set(await self._floating_ip.rules())
 
+    @override
     async def close(self, forwards: Collection[PortForward]) -> int:
         """Delete the forwards that must not outlast an update, and return how many existed."""
         if self._settings.port_forward_mode is True and not await self._find_open_rule():

@@ -3,7 +3,7 @@
 import contextlib
 from collections.abc import AsyncIterator, Collection, Iterator
 from http import HTTPStatus
-from typing import cast
+from typing import cast, override
 
 from talos_stacks.clients import scaleway as api
 from talos_stacks.clients.scaleway import ScalewayError
@@ -30,11 +30,13 @@ class ScalewayGateway(Gateway):
         self._settings = cast(ScalewaySettings, topology.platform)
 
     @classmethod
+    @override
     def has_unmanaged_forwards(cls, topology: Topology, modes: Collection[PortForwardMode]) -> bool:
         """Return whether ``talosApi.open`` is one of the modes, or ``true``, with which any may lead to a new node."""
         return topology.platform.port_forward_mode in (*modes, True)
 
     @classmethod
+    @override
     async def open_since(cls, topology: Topology, secret: str, state: StateIndex) -> dict[PortForward, str]:
         """Return when each PAT rule was created. Raises PortForwardError."""
         gateway = cls(topology, secret, state, lambda: state)
@@ -44,26 +46,31 @@ class ScalewayGateway(Gateway):
         return {port: rule.since for port, rule in rules.items()}
 
     @staticmethod
+    @override
     def is_exposing(forward: PortForward) -> bool:
         """Return True unless the rule is suspended, because every other one admits the Internet."""
         return forward.private != api.DISCARD_PORT
 
+    @override
     async def forwards(self) -> set[PortForward]:
         """Return the PAT rules."""
         async with self._connect() as client:
             return set(await client.ports())
 
+    @override
     async def add(self, forward: PortForward) -> bool:
         """Create one PAT rule, and return whether Scaleway has accepted it."""
         async with self._connect() as client:
             return await client.add(forward)
 
+    @override
     async def remove(self, forwards: Collection[PortForward]) -> None:
         """Delete these PAT rules."""
         async with self._connect() as client:
             await client.close(forwards)
 
     @contextlib.contextmanager
+    @override
     def translate_errors(self) -> Iterator[None]:
         try:
             yield
@@ -71,6 +78,7 @@ class ScalewayGateway(Gateway):
             message = f"gateway {self._settings.gateway.address}: {error}"
             raise PortForwardError(message, is_permanent=error.status == HTTPStatus.UNAUTHORIZED) from None
 
+    @override
     async def open(self, forwards: Collection[PortForward]) -> str:
         """Create the missing PAT rules. Return why one was rejected, or an empty string."""
         async with self._connect() as client:
@@ -79,6 +87,7 @@ class ScalewayGateway(Gateway):
                 return ""
             return await client.open(forwards)
 
+    @override
     async def close(self, forwards: Collection[PortForward]) -> int:
         """Close the forwards that must not outlast an update, and return how many were open."""
         async with self._connect() as client:

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 from urllib.parse import parse_qs, urlsplit
 
 from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
@@ -189,6 +189,7 @@ class _Translation(LoadBalancer):
         super().__init__([rule["private_ip"]], rule["private_port"])
         self._gateway, self._target, self._firewalls = gateway, rule["private_ip"], firewalls
 
+    @override
     def admits(self, client: str) -> bool:
         """A client that binds no address has that of its destination, and stands for the operator's workstation."""
         return self._firewalls(self._target, "" if client == self._gateway.address else client, self._port)
@@ -392,6 +393,7 @@ class ScalewayLoadBalancer(LoadBalancer):
         super().__init__((), port)
         self._store, self._address = store, address
 
+    @override
     def backends(self) -> list[tuple[str, int]]:
         inventory = self._store.read()["things"]
         frontends = (

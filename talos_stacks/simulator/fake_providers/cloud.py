@@ -7,7 +7,7 @@ import re
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.resource import Provider, ProviderError, Resource, by_token
@@ -125,6 +125,7 @@ class CloudResource(Resource):
     def __init__(self, cloud: Cloud) -> None:
         self._cloud = cloud
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         computed = {name: (state or {}).get(name, UNKNOWN) for name in self.computed}
         return {**self._cloud.default_location(self.schema), **computed, **inputs}
@@ -140,6 +141,7 @@ class CloudResource(Resource):
     def new_id(self, planned: Properties) -> str:
         return self._cloud.generate_id(planned)
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         self._cloud.authorize(planned)
         resource_id = self.new_id(planned)
@@ -150,10 +152,12 @@ class CloudResource(Resource):
             self._store(resource_id, planned, inventory)
         return resource_id, dict(planned)
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         self._cloud.authorize(state)
         return state if self._cloud.exists(resource_id) else None
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Return the properties that the cloud reports for an existing resource."""
         location = self._cloud.default_location(self.schema)
@@ -166,6 +170,7 @@ class CloudResource(Resource):
         reported = {name: value for name, value in properties.items() if name in self.schema.outputs}
         return resource_id, location | reported
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         self._cloud.authorize(planned)
         with self._cloud.transaction() as inventory:
@@ -174,6 +179,7 @@ class CloudResource(Resource):
             self._store(resource_id, planned, inventory)
         return planned
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         self._cloud.authorize(state)
         with self._cloud.transaction() as inventory:
@@ -215,9 +221,11 @@ class CloudProvider(Provider):
         self._cloud: Cloud = cloud
         self.resources = by_token(*(kind(cloud) for kind in kinds))
 
+    @override
     def check_configuration(self, config: Properties) -> list[Failure]:
         return self._cloud.check_configuration(config)
 
+    @override
     async def configure(self, config: Properties) -> None:
         if failures := self.check_configuration(config):
             raise ProviderError("; ".join(failure.reason for failure in failures))

@@ -3,7 +3,6 @@
 Every failure becomes a one-line error.
 """
 
-# ruff: noqa: N802 - Pulumi's protocol names the methods
 import asyncio
 import contextlib
 import json
@@ -12,7 +11,7 @@ import traceback
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import Any
+from typing import Any, override
 
 import grpc
 from google.protobuf import empty_pb2
@@ -201,6 +200,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             raise ProviderError(f"{token} is not simulated; the lab supports {known}")
         return resource
 
+    @override
     async def Check(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:
         async with Call(context):
             resource = self._resource(request.urn)
@@ -215,6 +215,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
                 inputs=encode(mark_secrets(resource.schema.inputs, inputs)), failures=_failures(failures)
             )
 
+    @override
     async def Diff(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:
         async with Call(context):
             resource = self._resource(request.urn)
@@ -224,6 +225,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             response.deleteBeforeReplace = bool(replaced and resource.is_autonamed and "name" in inputs)
             return response
 
+    @override
     async def Create(self, request: proto.CreateRequest, context: Context) -> proto.CreateResponse:
         async with Call(context):
             resource = self._resource(request.urn)
@@ -240,6 +242,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             state = {**state, "id": state.get("id", resource_id), **_meta(resource)}
             return proto.CreateResponse(id=resource_id, properties=_outputs(resource, state))
 
+    @override
     async def Read(self, request: proto.ReadRequest, context: Context) -> proto.ReadResponse:
         """Refresh a resource, or import one when no state is given."""
         async with Call(context):
@@ -262,6 +265,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
                 inputs=encode(mark_secrets(resource.schema.inputs, inputs)),
             )
 
+    @override
     async def Update(self, request: proto.UpdateRequest, context: Context) -> proto.UpdateResponse:
         async with Call(context):
             resource = self._resource(request.urn)
@@ -272,12 +276,14 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             planned = {**planned, "id": planned.get("id", request.id), **_meta(resource)}
             return proto.UpdateResponse(properties=_outputs(resource, planned))
 
+    @override
     async def Delete(self, request: proto.DeleteRequest, context: Context) -> empty_pb2.Empty:
         async with Call(context), self._logging_errors(request.urn):
             resource = self._resource(request.urn)
             await resource.delete(request.id, _stored_state(resource, request.properties))
             return empty_pb2.Empty()
 
+    @override
     async def Invoke(self, request: proto.InvokeRequest, context: Context) -> proto.InvokeResponse:
         async with Call(context):
             if request.tok not in self._provider.functions:
@@ -288,6 +294,7 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             getattr(response, "return").CopyFrom(encode(result))
             return response
 
+    @override
     async def CheckConfig(self, request: proto.CheckRequest, context: Context) -> proto.CheckResponse:
         async with Call(context):
             config = without_nulls(decode(request.news))
@@ -297,31 +304,37 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
             marked = mark_secrets(self._provider.configuration, config)
             return proto.CheckResponse(inputs=encode(marked), failures=_failures(failures))
 
+    @override
     async def DiffConfig(self, request: proto.DiffRequest, context: Context) -> proto.DiffResponse:
         """Compare provider configurations. A change never replaces resources."""
         return _diff_response(decode(request.olds), decode(request.news), ())
 
+    @override
     async def Configure(self, request: proto.ConfigureRequest, context: Context) -> proto.ConfigureResponse:
         async with Call(context):
             config = without_nulls(decode(request.args))
             await self._provider.configure(_plain_configuration(self._provider.configuration, config))
             return proto.ConfigureResponse(supportsPreview=True)
 
+    @override
     async def Handshake(
         self, request: proto.ProviderHandshakeRequest, context: Context
     ) -> proto.ProviderHandshakeResponse:
         """Accept only plain values: no secrets and no resource references."""
         return proto.ProviderHandshakeResponse()
 
+    @override
     async def GetPluginInfo(self, request: empty_pb2.Empty, context: Context) -> plugin_pb2.PluginInfo:
         """Return the plugin version that the installed SDK requires."""
         return plugin_pb2.PluginInfo(version=self._provider.version)
 
+    @override
     async def GetSchema(self, request: proto.GetSchemaRequest, context: Context) -> proto.GetSchemaResponse:
         """Return only the name and version. The SDK has the rest of the schema."""
         name, version = self._provider.name, self._provider.version
         return proto.GetSchemaResponse(schema=f'{{"name": "{name}", "version": "{version}"}}')
 
+    @override
     async def Cancel(self, request: empty_pb2.Empty, context: Context) -> empty_pb2.Empty:
         """Do nothing, like both kinds of Pulumi's Terraform bridge. Pulumi then waits for the running calls."""
         return empty_pb2.Empty()

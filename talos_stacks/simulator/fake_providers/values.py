@@ -9,7 +9,7 @@ schema determines which outputs are secret.
 import unicodedata
 from collections.abc import Mapping
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, override
 
 from google.protobuf.struct_pb2 import Struct
 from google.protobuf.struct_pb2 import Value as Wire
@@ -29,6 +29,7 @@ _OUTPUT: Final = "d0e6a833031e9bbcd3f4e8bde6ca49a4"
 class Unknown:
     """The placeholder for a value that is not known during a preview."""
 
+    @override
     def __repr__(self) -> str:
         return "UNKNOWN"
 
@@ -44,6 +45,7 @@ class Secret:
     def __init__(self, value: Value) -> None:
         self.value = value
 
+    @override
     def __repr__(self) -> str:
         """Never show the value."""
         return "Secret(...)"

@@ -15,7 +15,7 @@ from functools import partial
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.image_factory import images
@@ -137,6 +137,7 @@ class Handler(BaseHTTPRequestHandler):
             return self._send(_text(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "too large"))
         return self._send(self.factory.post(urlsplit(self.path).path, self.rfile.read(length)))
 
+    @override
     def log_message(self, format: str, *args: Any) -> None:
         """Suppress the access log, because the journal records the requests."""
 
@@ -161,6 +162,7 @@ class Handler(BaseHTTPRequestHandler):
 class FactoryServer(ThreadingHTTPServer):
     """A threaded HTTP server."""
 
+    @override
     def handle_error(self, request: Any, client_address: Any) -> None:
         """Ignore clients that disconnect or reject the certificate. They report the error themselves."""
         if not isinstance(error := sys.exception(), OSError):

@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
-from typing import Any
+from typing import Any, override
 from urllib.parse import urlsplit
 
 import yaml
@@ -98,13 +98,16 @@ class KubeadmControlPlane(ControlPlaneProcesses):
         client = authority.issue("kubernetes-super-admin", [CLIENT_AUTH], organization="system:masters")
         self._admin_tls = client_context(authority.crt, client)
 
+    @override
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
         return self.pods[name].arguments(self._root, self.address)
 
+    @override
     def admin_tls(self) -> ssl.SSLContext:
         """Return a TLS context like that of kubeadm's super-admin, which needs no role binding."""
         return self._admin_tls
 
+    @override
     async def reconcile(self) -> None:
         """Notify the machine that the API server is ready, once after each start."""
         if not self.running:

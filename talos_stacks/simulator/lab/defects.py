@@ -7,7 +7,7 @@ import threading
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.machine.etcd_client import EtcdError
@@ -46,6 +46,7 @@ class _JournalHandler(logging.Handler):
         self._loop = loop
         self._stderr = logging.StreamHandler()
 
+    @override
     def emit(self, record: logging.LogRecord) -> None:
         self._stderr.emit(record)
         error = record.exc_info[1] if record.exc_info else None

@@ -7,6 +7,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from typing import override
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.simulator.machine.documents import bare_address
@@ -72,6 +73,7 @@ class _FollowingBalancer(LoadBalancer):
         super().__init__((), ready=ready)
         self._addresses = addresses
 
+    @override
     def backends(self) -> Sequence[tuple[str, int]]:
         return [(address, KUBERNETES_API_PORT) for address in self._addresses()]
 

@@ -6,7 +6,7 @@ import ssl
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, cast
+from typing import Any, cast, override
 from weakref import WeakSet
 
 from google.protobuf.empty_pb2 import Empty
@@ -142,6 +142,7 @@ class _Methods:
 class _MethodsWithFallback(dict[str, Handler]):
     """A method table with a fallback handler. Go's client cannot parse grpclib's own response to an unknown method."""
 
+    @override
     def get(self, path: str, default: Handler | None = None) -> Handler:  # type: ignore[override]
         return super().get(path) or Handler(partial(_unimplemented, path), Cardinality.UNARY_STREAM, Empty, Empty)
 
@@ -158,6 +159,7 @@ class _Server(Server):
         self._mapping = _MethodsWithFallback(self._mapping)
         self.protocols: WeakSet[H2Protocol] = WeakSet()
 
+    @override
     def _protocol_factory(self) -> H2Protocol:
         protocol = super()._protocol_factory()
         self.protocols.add(protocol)

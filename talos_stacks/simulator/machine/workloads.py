@@ -5,7 +5,7 @@ import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, ClassVar
+from typing import Any, ClassVar, override
 
 from talos_stacks.simulator.machine.storage import DISK_NAME, REACTION, PodState, ReplicatedStorage, StorageNode
 
@@ -190,6 +190,7 @@ class Rook(Operator):
             ceph |= {"health": "HEALTH_WARN", "details": details}
         yield self._object("rook-ceph", {}, {"phase": "Ready", "ceph": ceph})
 
+    @override
     def pods(self) -> Iterator[Object]:
         """Yield the OSDs. One is ready long before its placement groups are clean."""
         for name, node in self._storage.nodes.items():
@@ -200,6 +201,7 @@ class Rook(Operator):
             owner = controller("apps/v1", "ReplicaSet", f"{_OSD}-{number}-{suffix[-10:]}")
             yield self._pod(f"{owner['name']}-{suffix[:5]}", node, labels, owner)
 
+    @override
     def budgets(self) -> Iterator[Object]:
         """Yield one budget for all OSDs or, until a failure domain has recovered, one that blocks each other domain."""
         nodes = self._storage.nodes.values()
@@ -265,12 +267,14 @@ class Longhorn(Operator):
                 status["diskStatus"][DISK_NAME] = self._disk_status(name, is_up=bool(node and node.is_up))
             yield self._object(hostname, spec, status)
 
+    @override
     def pods(self) -> Iterator[Object]:
         for name, node in self._storage.nodes.items():
             if self._state(node) is not PodState.PENDING:
                 owner = controller(LONGHORN_API, "InstanceManager", _instance_manager(name))
                 yield self._pod(owner["name"], node, _labels(node), owner)
 
+    @override
     def budgets(self) -> Iterator[Object]:
         """Yield a budget for each running instance manager that no cordon has released. It has no owner or labels."""
         for name, node in self._storage.nodes.items():
@@ -363,6 +367,7 @@ class CloudNativePG(Operator):
         }
         yield self._object(_CLUSTER, {"instances": len(self._snapshot)}, status)
 
+    @override
     def pods(self) -> Iterator[Object]:
         """Yield the instances. One is ready once it has caught up."""
         for name, node in self._storage.nodes.items():
@@ -371,6 +376,7 @@ class CloudNativePG(Operator):
             }
             yield self._pod(self._instance(name), node, labels, _OWNER, is_ready=node.healthy_since is not None)
 
+    @override
     def budgets(self) -> Iterator[Object]:
         """Yield the primary's budget and, if there are several replicas, one that keeps all but one of them."""
         yield self._budget(f"{_CLUSTER}-primary", "primary", 1)

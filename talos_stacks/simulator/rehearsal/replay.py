@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from itertools import pairwise
+from typing import override
 
 from talos_stacks.findings import plural
 from talos_stacks.simulator.journal import Entry, JournalEvent
@@ -250,6 +251,7 @@ class Quorum:
         """How many more voters may fail. It is negative if the quorum is lost."""
         return self.up - (self.voters // 2 + 1)
 
+    @override
     def __str__(self) -> str:
         return f"{self.up} of {plural(self.voters, 'voter')}"
 

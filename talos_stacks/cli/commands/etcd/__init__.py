@@ -1,6 +1,7 @@
 """`talos-stacks etcd`: inspect, back up, defragment and restore etcd."""
 
 from importlib import import_module
+from typing import override
 
 import click
 
@@ -23,9 +24,11 @@ _COMMANDS = ("snapshot", "status", "defragment", "disarm", "rejoin", "restore", 
 class _EtcdGroup(Group):
     """Imports only the subcommand that is asked for, because a snapshot needs none of the code that changes nodes."""
 
+    @override
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(_COMMANDS)
 
+    @override
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         return import_module(f"{__name__}.{cmd_name}").run if cmd_name in _COMMANDS else None
 

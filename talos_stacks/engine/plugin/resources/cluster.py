@@ -9,6 +9,7 @@ import secrets
 import string
 from dataclasses import replace
 from functools import partial
+from typing import override
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiff, PropertyDiffKind
 
@@ -42,16 +43,20 @@ class KubernetesResource(Resource):
 
     failures = staticmethod(kubernetes_spec.failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         return difference(kubernetes_spec.changed(state, inputs))
 
+    @override
     async def create(self, inputs: Values, call: Call) -> Values:
         """Adopt an existing cluster, and upgrade it if it has other images."""
         return await self._upgrade(inputs, call, adopt=True)
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         return await self._upgrade(inputs, call, adopt=False)
 
+    @override
     async def read(self, state: Values, call: Call) -> Values:
         """Read each node's configured images. An unreachable node keeps its stored ones."""
         return {"nodes": await refresh.kubernetes(state, call)}
@@ -84,17 +89,21 @@ class ManifestsResource(Resource):
 
     failures = staticmethod(manifests_spec.failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         return diff_by_path(manifests_spec.changed(state, inputs))
 
+    @override
     async def create(self, inputs: Values, call: Call) -> Values:
         """Sync an existing cluster without pruning. In a new cluster, Talos creates the objects itself."""
         return await self._sync({}, inputs, call, prunes=False) if Manifests.of(inputs).cluster_exists else {}
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Sync the manifests, and prune the objects that none of them has anymore."""
         return await self._sync(state, inputs, call, prunes=True)
 
+    @override
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
         answer = await refresh.manifests(Manifests.of(state), call.credentials)
@@ -113,12 +122,15 @@ class ManifestSecretsResource(Resource):
 
     failures = staticmethod(manifests_spec.secrets_failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         return diff_by_path(manifests_spec.changed_entries(state, inputs, "secrets"))
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         return {"drift": await write_secrets(Secrets.of(inputs), call.credentials, call.report) or None}
 
+    @override
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
         answer = await refresh.secrets(Secrets.of(state), call.credentials)
@@ -130,6 +142,7 @@ class BootstrapManifestsResource(Resource):
 
     failures = staticmethod(manifests_spec.bootstrap_failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report changed names. The objects are compared only until the cluster's first update has finished."""
         diffs = manifests_spec.changes({"names": state.get("names")}, {"names": inputs.get("names")})
@@ -137,6 +150,7 @@ class BootstrapManifestsResource(Resource):
             diffs |= manifests_spec.changed_entries(state, inputs, "manifests")
         return diff_by_path(diffs)
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         manifests = BootstrapManifests.of(inputs)
         if manifests.is_new:
@@ -152,19 +166,23 @@ class TalosAccessResource(Resource):
 
     failures = staticmethod(talos_access_spec.failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         return difference(talos_access_spec.changed(state, inputs))
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         """Apply the objects of the roles in use, and delete the others."""
         return {"drift": await grant(TalosAccess.of(inputs), call.credentials, call.report) or None}
 
+    @override
     async def read(self, state: Values, call: Call) -> Values:
         """Detect drift. If the cluster is unreachable, the stored drift stays."""
         answer = await find_drift(TalosAccess.of(state), call.credentials)
         drift = refresh.or_stored(answer, None, "talosAccess", call.report)
         return {} if drift is None else {"drift": drift or None}
 
+    @override
     async def delete(self, state: Values, call: Call) -> None:
         await revoke(TalosAccess.of(state), call.credentials, call.report)
 
@@ -174,16 +192,19 @@ class RotatedSecretsResource(Resource):
 
     failures = staticmethod(rotation_spec.failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report the kinds to rotate, and reject a lowered rotation counter."""
         if lowered := rotation_spec.lowered_counters(state, inputs):
             raise OperationError(f"cannot undo a rotation ({', '.join(lowered)}); rotate again instead")
         return difference(rotation_spec.changed(state, inputs))
 
+    @override
     def planned(self, state: Values, inputs: Values) -> Values:
         """Preview the existing secrets, so that machine configs can be compared. ``Cluster`` hides them from users."""
         return rotation_spec.existing_secrets(state, inputs)
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         return generate_secrets(state, inputs)
 
@@ -191,10 +212,12 @@ class RotatedSecretsResource(Resource):
 class RotationResource(Resource):
     """The rotations that all nodes have completed. Until the last node has, the next update resumes the rollout."""
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report the rotations that the nodes have not completed."""
         return difference(rotation_spec.changed(state, inputs))
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         control_planes, workers = inputs["controlPlanes"], inputs["workers"]
         authorities = CaHistory.of(inputs)
@@ -221,10 +244,12 @@ class GuardResource(Resource):
 
     failures = staticmethod(guard_spec.failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Report a network or gateway that was added, replaced or removed."""
         return difference(guard_spec.changed(state, inputs))
 
+    @override
     async def delete(self, state: Values, call: Call) -> None:
         """Fail if a cluster has addresses in the network."""
         await require_unused_network(state["network"], call.keys)
@@ -242,9 +267,11 @@ class PasswordResource(Resource):
 
     failures = staticmethod(partial(check_inputs, kinds={"version": int}, resource="Password"))
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         return difference(["version"] if state.get("version") != inputs.get("version") else [])
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         return {"value": new_password()}
 
@@ -261,13 +288,16 @@ class ImageFileResource(Resource):
 
     failures = staticmethod(images_spec.failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace the file if its location changes."""
         return difference(images_spec.changed_location(state, inputs), PropertyDiffKind.UPDATE_REPLACE)
 
+    @override
     async def create(self, inputs: Values, call: Call) -> Values:
         """Upload the image, unless the bucket already has it."""
         return {"checksum": await upload(ImageFile.of(inputs), call.keys, call.report)}
 
+    @override
     async def delete(self, state: Values, call: Call) -> None:
         await remove(ImageFile.of(state), call.keys)

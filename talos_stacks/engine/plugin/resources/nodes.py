@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, override
 
 from pulumi.provider.experimental.provider import DiffResponse, PropertyDiffKind
 
@@ -50,12 +50,14 @@ class MembershipResource(Resource):
         self._retiring: tuple[str, ...] = ()
         self._retirements = RetirementQueue()
 
+    @override
     def failures(self, inputs: Values) -> Iterable[tuple[str, str]]:
         """Also remember the control planes. Pulumi omits the diff of a Membership whose machine it has replaced."""
         if isinstance(control_planes := inputs.get("controlPlanes"), list):
             self._control_planes = control_planes
         return removal_spec.failures(inputs)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace a membership that has ended. Delete first, so that its leftovers are gone before it rejoins."""
         if inputs.get(removal_spec.MACHINE_URN) is UNKNOWN:
@@ -73,11 +75,13 @@ class MembershipResource(Resource):
         result.delete_before_replace = True
         return result
 
+    @override
     async def create(self, inputs: Values, call: Call) -> Values:
         """Only remember the node."""
         self._remember(inputs)
         return {}
 
+    @override
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the node was reset, was reverted to kubeadm, or was removed from etcd."""
         membership = Membership.of(state)
@@ -88,6 +92,7 @@ class MembershipResource(Resource):
         )
         return {} if result is None else {"stage": None, "etcd": None, **result}
 
+    @override
     async def delete(self, state: Values, call: Call) -> None:
         """Remove the node from the cluster. If its machine was only renamed, delete just the old Node."""
         control_planes = self._merge_control_planes(state["controlPlanes"])
@@ -141,6 +146,7 @@ class ReleaseResource(Resource):
         """The Nodes are listed once, for the refresh of all nodes."""
         self._nodes: asyncio.Task[dict[str, Node] | None] | None = None
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Compare the inputs with the state, and reject an unsupported upgrade path."""
         diffs = [] if inputs.get(HOLD) else talos_upgrade_spec.changed(state, inputs)
@@ -148,13 +154,16 @@ class ReleaseResource(Resource):
             raise OperationError(f"{inputs['node']}: cannot install {inputs['version']}: {problem}")
         return difference(diffs)
 
+    @override
     async def create(self, inputs: Values, call: Call) -> Values:
         """Adopt a node that runs the target or is in maintenance mode, and upgrade any other."""
         return await self._upgrade(inputs, call, adopt=True)
 
+    @override
     async def update(self, state: Values, inputs: Values, call: Call) -> Values:
         return await self._upgrade(inputs, call, adopt=False)
 
+    @override
     async def read(self, state: Values, call: Call) -> Values:
         """Read the node's version and schematic, and detect an interrupted upgrade.
 
@@ -191,10 +200,12 @@ class DepartureResource(Resource):
 
     failures = staticmethod(kubeadm_spec.failures)
 
+    @override
     def diff(self, state: Values, inputs: Values) -> DiffResponse:
         """Replace the resource, which repeats the removal, if a refresh found the machine running again."""
         return difference([BACK] if state.get(BACK) else [], PropertyDiffKind.UPDATE_REPLACE)
 
+    @override
     async def create(self, inputs: Values, call: Call) -> Values:
         removal = replace(KubeadmRemoval.of(inputs), health_checks=call.health_checks)
         machine = removal.machine
@@ -203,6 +214,7 @@ class DepartureResource(Resource):
         await remove_kubeadm_machine(removal, call.credentials, call.report, call.cloud)
         return {}
 
+    @override
     async def read(self, state: Values, call: Call) -> Values:
         """Detect whether the machine was started again."""
         removal = KubeadmRemoval.of(state)

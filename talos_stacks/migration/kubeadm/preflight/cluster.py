@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.findings import Location
 from talos_stacks.machinery import Configuration
@@ -58,6 +58,7 @@ class InspectedMachine:
     is_unreachable: bool = False
     """Whether its kubelet has stopped reporting."""
 
+    @override
     def __str__(self) -> str:
         """Return the name, or else the address."""
         return self.name or self.address

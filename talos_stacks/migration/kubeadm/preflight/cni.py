@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.cilium import CONFIG_MAP, CiliumSettings, is_within
@@ -140,6 +140,7 @@ class _Port:
     number: int
     protocol: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.number}/{self.protocol}"
 

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from ipaddress import ip_network
+from typing import override
 
 from cryptography import x509
 
@@ -233,6 +234,7 @@ def _images(cluster: PreflightCluster) -> list[tuple[Location, str]]:
 class _WithoutFiles(SourceCluster):
     """Skips the files that flags refer to. Only `transcribe` checks them: one holds keys, and none is in the API."""
 
+    @override
     def document(self, kind: str, argument: Argument, name: str, out: ConversionBuilder) -> None:
         return None
 

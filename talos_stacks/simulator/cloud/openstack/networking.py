@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 from http import HTTPStatus
 from ipaddress import IPv4Address, ip_network
-from typing import Any
+from typing import Any, override
 from urllib.parse import parse_qsl, urlsplit
 
 from talos_stacks.simulator.fake_providers.cloud import Inventory, dependents
@@ -187,11 +187,13 @@ class _Translation(LoadBalancer):
         self._find_port = find_port
         self._floating_ips = floating_ips
 
+    @override
     def admits(self, client: str) -> bool:
         """A client that binds no address has that of its destination, and stands for the operator's workstation."""
         source = self._floating_ips.workstation if client in ("", self._address) else IPv4Address(client)
         return is_admitted(self._floating_ips.inventory(), self._find_port(), self._port, source)
 
+    @override
     def backends(self) -> list[tuple[str, int]]:
         port = self._floating_ips.inventory().get(self._find_port())
         return [(port["address"], self._port)] if port else []

@@ -3,7 +3,7 @@
 import asyncio
 import uuid
 from ipaddress import ip_network
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.simulator.fake_providers import machines
@@ -29,6 +29,7 @@ class Disk(Resource):
     schema = _schema("Disk", Property("image", _STRING, required=True))
     replaced_by = frozenset({"image"})
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         return str(uuid.uuid4()), planned
 
@@ -56,9 +57,11 @@ class Machine(Resource):
         self._machines = machines
         self._store = store
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         return {"address": state["address"] if state else UNKNOWN, **inputs}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Start a machine. The simulator rejects an address that another machine has."""
         booted = await asyncio.to_thread(_booted_talos, planned["image"])
@@ -71,15 +74,18 @@ class Machine(Resource):
         await self._machines.create({"uuid": _uuid_of(name), "name": name, "address": address, **booted})
         return name, {**planned, "address": address}
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         return state if await self._machines.exists(_uuid_of(resource_id)) else None
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Cycle the power for a new size. Labels have no effect."""
         if planned.get("size") != state.get("size"):
             await self._machines.power(_uuid_of(resource_id), "cycle")
         return planned
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         await self._machines.delete(_uuid_of(resource_id))
 

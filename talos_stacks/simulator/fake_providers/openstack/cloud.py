@@ -6,7 +6,7 @@ their ports and pool memberships.
 
 import uuid
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.core.trees import values_under
@@ -108,9 +108,11 @@ class Cloud(cloud.Cloud):
     region = ""
     _credential: Sequence[object] = ()
 
+    @override
     def preexisting_in(self, stack: StackFile) -> cloud.Inventory:
         return from_cluster(stack.cluster)
 
+    @override
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Reject what the real provider rejects, and ``cloud``, which could override the stack's settings."""
         if config.get("cloud"):
@@ -123,14 +125,17 @@ class Cloud(cloud.Cloud):
             return [Failure("applicationCredentialId", reason)]
         return []
 
+    @override
     def configure(self, config: Properties) -> None:
         """Select the region. Like the real provider, this leaves the login to the first request."""
         self._credential = [config.get(name) for name in ("userName", "password", *_CREDENTIAL)]
         self.region = str(config.get("region") or "")
 
+    @override
     def default_location(self, schema: ResourceSchema) -> Properties:
         return {"region": self.region}
 
+    @override
     def authorize(self, location: Properties) -> None:
         """Reject a revoked credential, and any region other than the configured one."""
         if not self.region:

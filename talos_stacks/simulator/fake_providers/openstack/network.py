@@ -2,7 +2,7 @@
 
 import ipaddress
 import os
-from typing import Any
+from typing import Any, override
 
 from pulumi_openstack import loadbalancer, networking
 
@@ -53,6 +53,7 @@ class Subnet(OpenStackResource):
     )
     defaults = frozendict({"enableDhcp": True, "ipVersion": 4})
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a CIDR that overlaps another subnet, name servers of the other family, and invalid pools."""
         cidr, gateway = ipaddress.ip_network(planned["cidr"]), planned.get("gatewayIp")
@@ -92,9 +93,11 @@ class RouterInterface(OpenStackResource):
     cloud_defaults = frozendict()
     optional_computed = ("portId",)
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {"portId": resource_id}
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return allocate_address(inventory[planned["subnetId"]]["gateway"], planned["subnetId"], resource_id, inventory)
 
@@ -108,9 +111,11 @@ class FloatingIpAssociate(OpenStackResource):
     cloud_defaults = frozendict()
     optional_computed = ("fixedIp",)
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {"fixedIp": inventory[state["portId"]]["address"]}
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         subnet = next(used for used in inventory[planned["portId"]]["uses"] if inventory[used]["kind"] == "subnet")
         if not inventory[subnet].get("routed") and not dependents(inventory, subnet, "router interface"):
@@ -136,9 +141,11 @@ class LoadBalancer(OpenStackResource):
         self.cloud_defaults = {"loadbalancerProvider": _provider(), "tenantId": PROJECT}
         super().__init__(cloud)
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return allocate_address(planned["vipAddress"], planned["vipSubnetId"], resource_id, inventory)
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {"vipPortId": resource_id, "vipNetworkId": inventory[state["vipSubnetId"]]["uses"][0]}
 
@@ -155,6 +162,7 @@ class Listener(OpenStackResource):
     )
     optional_computed = ("defaultPoolId",)
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {"defaultPoolId": next(iter(dependent_ids(inventory, resource_id, Pool.kind)), "")}
 
@@ -167,6 +175,7 @@ class Pool(OpenStackResource):
     replaced_by = frozenset({"listenerId", "loadbalancerId", "protocol", "region", "tenantId"})
     defaults = _ENABLED
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a method that the cloud's Octavia provider lacks."""
         provider, method = _provider(), planned["lbMethod"]
@@ -184,6 +193,7 @@ class Monitor(OpenStackResource):
     defaults = _ENABLED
     cloud_defaults = frozendict({"maxRetriesDown": 3, "tenantId": PROJECT})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         is_too_long = inputs["timeout"] > inputs["delay"]
         return [Failure("timeout", "timeout: must be no longer than delay")] if is_too_long else []
@@ -198,10 +208,12 @@ class Member(OpenStackResource):
     defaults = _ENABLED
     cloud_defaults = frozendict({"tenantId": PROJECT, "weight": 1})
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Import ``POOL/MEMBER``."""
         return await super().import_resource(resource_id.rpartition("/")[2])
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         member = [planned[key] for key in ("poolId", "address", "protocolPort")]
         if any(entry.get("member") == member for other_id, entry in inventory.items() if other_id != resource_id):

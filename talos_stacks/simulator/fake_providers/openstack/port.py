@@ -1,7 +1,7 @@
 """Neutron ports and security groups."""
 
 import ipaddress
-from typing import Any
+from typing import Any, override
 
 from pulumi_openstack import networking
 
@@ -28,6 +28,7 @@ class SecGroupRule(OpenStackResource):
     weak_references = frozenset({"securityGroupId"})
     replaced_by = frozenset(schema.inputs)
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a port range without TCP or UDP, a prefix of the wrong IP family, and a duplicate rule."""
         prefix = planned.get("remoteIpPrefix")
@@ -53,6 +54,7 @@ class Port(OpenStackResource):
     unread = ("fixedIps", "noSecurityGroups", "securityGroupIds")
     optional_computed = ("deviceId", "deviceOwner", "macAddress", "portSecurityEnabled")
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject conflicting security group settings, and addresses that are not simulated."""
         failures = []
@@ -64,6 +66,7 @@ class Port(OpenStackResource):
             failures.append(Failure("fixedIps", reason))
         return failures
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         _check_port_security(planned, inventory[planned["networkId"]])
         attributes: dict[str, Any] = {}
@@ -74,6 +77,7 @@ class Port(OpenStackResource):
             attributes[attribute] = fixed["ipAddress"]
         return attributes
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         is_secured = inventory[network_of(resource_id, inventory)].get("port_security", True)
         return {**describe_port(resource_id, inventory), "portSecurityEnabled": is_secured}
@@ -88,23 +92,29 @@ class PortSecGroupAssociate(OpenStackResource):
     cloud_defaults = frozendict()
     unread = ("securityGroupIds",)
 
+    @override
     def new_id(self, planned: Properties) -> str:
         """Return the key in the inventory. Pulumi gets the port's ID, which is the port's own key there."""
         return f"{planned['portId']}/groups"
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         return planned["portId"], (await super().create(planned, inputs))[1]
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         return await super().read(self.new_id(state), state)
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Return the port's groups, none of which counts as added."""
         return resource_id, (await super().import_resource(self.new_id({"portId": resource_id})))[1]
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         return await super().update(self.new_id(state), state, planned, inputs)
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Remove the added groups, also those that the port had before."""
         with self._cloud.transaction() as inventory:
@@ -112,9 +122,11 @@ class PortSecGroupAssociate(OpenStackResource):
                 port["uses"] = [used for used in port["uses"] if used not in (state.get("securityGroupIds") or ())]
         await super().delete(self.new_id(state), state)
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {"allSecurityGroupIds": groups_of(state["portId"], inventory)}
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         _check_port_security(planned, inventory[network_of(planned["portId"], inventory)])
         return {}

@@ -2,6 +2,7 @@
 
 import copy
 from collections.abc import Collection, Mapping
+from typing import override
 
 from talos_stacks.simulator.fake_providers.cloud import Cloud, CloudResource, Inventory
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, Properties, Value
@@ -27,6 +28,7 @@ class OpenStackResource(CloudResource):
         self.importable = tuple(sorted(self.schema.inputs.keys() - {"name", "region", *self.unread}))
         self.optional_computed = {"region", *self.cloud_defaults, *self.optional_computed}
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Keep the stored order of each set."""
         planned = await super().plan(state, inputs)
@@ -40,17 +42,21 @@ class OpenStackResource(CloudResource):
         """Return the attributes that the cloud derives, also from other resources."""
         return {}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         resource_id, created = await super().create(planned, inputs)
         return resource_id, self._read(resource_id, created)
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         return None if await super().read(resource_id, state) is None else self._read(resource_id, state)
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         _, state = await super().import_resource(resource_id)
         return resource_id, dict.fromkeys(self.unread) | self._read(resource_id, state)
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         return self._read(resource_id, await super().update(resource_id, state, planned, inputs))
 

@@ -6,7 +6,7 @@ The provider's behavior follows terraform-provider-openstack v3.4.0, resource_op
 import base64
 import hashlib
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, override
 
 from pulumi_openstack import compute
 
@@ -71,13 +71,16 @@ class ServerGroup(OpenStackResource):
     replaced_by = frozenset(schema.inputs)
     cloud_defaults = frozendict({"rules": {"maxServerPerHost": 0}})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         is_known = inputs.get("policies") in (UNKNOWN, *_POLICIES)
         return [] if is_known else [Failure("policies", f"policies: must be one of {', '.join(_POLICIES)}")]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"policy": planned["policies"]}
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {"members": [key for key, entry in inventory.items() if entry.get("group") == resource_id]}
 
@@ -101,6 +104,7 @@ class NovaServer(OpenStackResource):
         *(f"networks.{name}" for name in ("fixedIpV4", "fixedIpV6", "mac", "name", "port", "uuid")),
     )
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject what the provider and Nova reject, and what is not simulated."""
         failures = []
@@ -113,6 +117,7 @@ class NovaServer(OpenStackResource):
             failures.append(Failure("userData", f"userData: is too long; Nova takes {_MAX_USER_DATA} bytes of base64"))
         return failures
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Compare the user data by its hash, and keep the power state of a server in ERROR."""
         planned = await super().plan(state, inputs)
@@ -122,6 +127,7 @@ class NovaServer(OpenStackResource):
             planned["powerState"] = "error"
         return planned
 
+    @override
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Also replace a server whose flavor was deleted, as the provider's ``CustomizeDiff`` does.
 
@@ -131,6 +137,7 @@ class NovaServer(OpenStackResource):
         forced -= {"blockDevices"} if planned.get("blockDevices") is UNKNOWN else set()
         return [name for name in changed if name in forced]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the port and schedule a new server, or validate the resize of an existing one."""
         if resource_id in inventory:
@@ -171,6 +178,7 @@ class NovaServer(OpenStackResource):
             return ""
         return f"Quota exceeded for instances: Requested 1, but already used {used} of {quota} instances"
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         """Return what Nova reports, and the hash of new user data."""
         server = inventory[resource_id]
@@ -193,6 +201,7 @@ class NovaServer(OpenStackResource):
             "securityGroups": [inventory[group]["name"] for group in groups_of(port, inventory)] if port else [],
         }
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Report the boot volume as the provider's importer guesses it.
 
@@ -204,12 +213,14 @@ class NovaServer(OpenStackResource):
                 device["bootIndex"] = inventory[resource_id].get("boot_position", 0)
         return await super().import_resource(resource_id)
 
+    @override
     def adjust_imported_inputs(self, inputs: Properties, state: Properties) -> Properties:
         """Drop the MAC address, which is only an output, and the attributes that were not read."""
         for network in inputs.get("networks", ()):
             network.pop("mac", None)
         return {name: value for name, value in inputs.items() if value is not None}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create and boot the server. One that Nova cannot build stays in ERROR, and the provider omits the reason."""
         resource_id, created = await super().create(planned, inputs)
@@ -225,6 +236,7 @@ class NovaServer(OpenStackResource):
             raise
         return resource_id, created
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the server and read it. A new image wipes its disk, and a new flavor reboots it."""
         updated = await super().update(resource_id, state, planned, inputs)
@@ -241,6 +253,7 @@ class NovaServer(OpenStackResource):
             await machines.power(resource_id, "cycle")
         return updated
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the server and its machine, unless it is locked."""
         with self._cloud.transaction() as inventory:

@@ -4,7 +4,7 @@ import asyncio
 import hashlib
 import re
 from string import ascii_lowercase
-from typing import Any
+from typing import Any, override
 
 from pulumi_openstack import blockstorage, compute, images
 
@@ -38,6 +38,7 @@ class Image(OpenStackResource):
         super().__init__(cloud)
         self._metadata: dict[str, dict[str, Any]] = {}
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject what the provider rejects, and a compressed file that the cloud would store without unpacking."""
         url, failures = inputs.get("imageSourceUrl"), []
@@ -51,6 +52,7 @@ class Image(OpenStackResource):
             failures.append(Failure("webDownload", "webDownload: conflicts with decompress and verifyChecksum"))
         return failures
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Check the image's format, and read its Talos version and schematic."""
         url, disk_format = planned["imageSourceUrl"], planned["diskFormat"]
@@ -60,9 +62,11 @@ class Image(OpenStackResource):
         self._metadata[url] = {**await asyncio.to_thread(machines.read_metadata, url), "size": size}
         return await super().create(planned, inputs)
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"facts": self._metadata.get(planned["imageSourceUrl"]) or inventory[resource_id]["facts"]}
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         """Return what Glance adds. The digests are those of the ID, because the lab does not read the whole file."""
         digest = hashlib.sha512(resource_id.encode()).hexdigest()
@@ -87,6 +91,7 @@ class Volume(OpenStackResource):
     unread = ("enableOnlineResize",)
     optional_computed = ("metadata",)
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {
             "attachments": [
@@ -95,6 +100,7 @@ class Volume(OpenStackResource):
             ]
         }
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject shrinking, exceeding the quota, and growing an attached volume without ``enableOnlineResize``."""
         before = inventory.get(resource_id, {}).get("size", planned["size"])
@@ -111,6 +117,7 @@ class Volume(OpenStackResource):
             )
         return {"size": planned["size"]}
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         updated = await super().update(resource_id, state, planned, inputs)
         with self._cloud.transaction() as inventory:
@@ -129,9 +136,11 @@ class VolumeAttach(OpenStackResource):
     cloud_defaults = frozendict()
     optional_computed = ("device",)
 
+    @override
     def new_id(self, planned: Properties) -> str:
         return f"{planned['instanceId']}/{planned['volumeId']}"
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject a locked server and a volume that is already attached, and choose the device."""
         require_unlocked(planned["instanceId"], inventory)
@@ -140,14 +149,17 @@ class VolumeAttach(OpenStackResource):
         taken = {entry.get("device") for entry in dependents(inventory, planned["instanceId"], self.kind)}
         return {"device": next(device for letter in ascii_lowercase[1:] if (device := f"/dev/vd{letter}") not in taken)}
 
+    @override
     def report(self, resource_id: str, state: Properties, inventory: Inventory) -> Properties:
         return {"device": inventory[resource_id].get("device")}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         created = await super().create(planned, inputs)
         await self._cloud.update_disks(planned["instanceId"], describe_disks)
         return created
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         with self._cloud.transaction() as inventory:
             require_unlocked(state["instanceId"], inventory)

@@ -6,6 +6,7 @@ content type does not allow, and content that does not match the extension.
 
 import asyncio
 import re
+from typing import override
 from urllib.parse import urlsplit
 
 from talos_stacks.simulator.fake_providers import machines
@@ -32,6 +33,7 @@ class File(ProxmoxResource):
         | {"decompressionAlgorithm"}
     )
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject what the provider and Proxmox VE reject before downloading the file."""
         failures = [Failure(key, reason) for key, reason in _input_errors(inputs).items()]
@@ -39,6 +41,7 @@ class File(ProxmoxResource):
             failures.append(Failure("checksum", "checksum and checksumAlgorithm must be set together"))
         return failures
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Derive the file name from the URL. The size is computed."""
         url = inputs["url"]
@@ -48,6 +51,7 @@ class File(ProxmoxResource):
             computed = {key: state[key] for key in ("fileName", "size") if key in state}
         return {"fileName": name, **_DEFAULTS, **computed, **inputs}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Download and check the first bytes, and add the file to the datastore."""
         self._session.reach(planned["nodeName"])
@@ -83,6 +87,7 @@ class File(ProxmoxResource):
             return
         raise ProviderError(f"Could not get file metadata, unexpected error: received an {answer}")
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Return the state if the file still exists. The provider takes a host that is down for a missing file."""
         self._session.authorize()
@@ -92,6 +97,7 @@ class File(ProxmoxResource):
         file = self._session.store.read()["files"].get(_key(resource_id, state))
         return {**state, "size": file["size"]} if file else None
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Import a file by ``HOST/DATASTORE:CONTENT/NAME``. Its URL is not known."""
         host, _, file_id = resource_id.partition("/")
@@ -102,11 +108,13 @@ class File(ProxmoxResource):
             raise ProviderError(f"the file {file_id} does not exist on {host}")
         return file_id, found
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Store the new settings without downloading again."""
         self._session.reach(state["nodeName"])
         return planned
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         self._session.reach(state["nodeName"])
         with self._session.store.transaction() as changed:

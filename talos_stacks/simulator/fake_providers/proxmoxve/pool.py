@@ -2,6 +2,7 @@
 
 import re
 from collections import Counter
+from typing import override
 
 from talos_stacks.simulator.fake_providers.proxmoxve.session import ProxmoxResource
 from talos_stacks.simulator.fake_providers.resource import ProviderError
@@ -18,16 +19,19 @@ class Pool(ProxmoxResource):
     replaced_by = frozenset({"poolId"})
     uses_plugin_sdk = True
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         pool = inputs["poolId"]
         if pool is UNKNOWN or all(_NAME.fullmatch(part) for part in pool.split("/")):
             return []
         return [Failure("poolId", f"poolId: {pool} is not a pool name")]
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Keep the members, which the VMs manage."""
         return {"members": (state or {}).get("members", []), **inputs}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         self._session.authorize()
         with self._session.store.transaction() as state:
@@ -43,6 +47,7 @@ class Pool(ProxmoxResource):
             state["pools"][planned["poolId"]] = {"comment": planned.get("comment")}
         return planned["poolId"], planned
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         self._session.authorize()
         if resource_id not in self._session.store.read()["pools"]:
@@ -55,12 +60,14 @@ class Pool(ProxmoxResource):
         )
         return [{"id": f"qemu/{number}", "nodeName": vm["node"], "type": "qemu", "vmId": number} for number, vm in vms]
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         self._session.authorize()
         if (pool := self._session.store.read()["pools"].get(resource_id)) is None:
             raise ProviderError(f"pool '{resource_id}' does not exist")
         return resource_id, {**pool, "poolId": resource_id, "members": self._members(resource_id)}
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         self._session.authorize()
         with self._session.store.transaction() as changed:
@@ -75,6 +82,7 @@ class PciMapping(ProxmoxResource):
 
     replaced_by = frozenset({"name"})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         failures = []
         for index, device in enumerate(inputs["maps"] if isinstance(inputs["maps"], list) else []):
@@ -82,9 +90,11 @@ class PciMapping(ProxmoxResource):
                 failures.append(Failure(f"maps[{index}].id", f"maps[{index}].id must look like 10de:2684"))
         return failures
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         return {"mediatedDevices": False, **inputs}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         self._session.authorize()
         name = planned.get("name")
@@ -96,16 +106,19 @@ class PciMapping(ProxmoxResource):
             state["pci"][name] = {"devices": _devices(planned)}
         return name, planned
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         self._session.authorize()
         return state if resource_id in self._session.store.read()["pci"] else None
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         self._session.authorize()
         with self._session.store.transaction() as changed:
             changed["pci"][resource_id] = {"devices": _devices(planned)}
         return planned
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         self._session.authorize()
         with self._session.store.transaction() as changed:

@@ -1,6 +1,7 @@
 """The fake ``proxmoxve`` provider: its schemas, its resource types and its functions."""
 
 from functools import partial
+from typing import override
 
 import pulumi_proxmoxve
 from pulumi_proxmoxve import download
@@ -112,8 +113,10 @@ class Proxmoxve(Provider):
             "proxmoxve:index/getDatastores:getDatastores": partial(_datastores, self._session),
         }
 
+    @override
     def check_configuration(self, config: Properties) -> list[Failure]:
         return session.check_configuration(config)
 
+    @override
     async def configure(self, config: Properties) -> None:
         self._session.configure(config)

@@ -17,7 +17,7 @@ import math
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.simulator.fake_providers import store
 from talos_stacks.simulator.fake_providers.proxmoxve import site, volumes
@@ -74,6 +74,7 @@ class Store(store.Store):
         """``path`` defaults to a file in the lab's folder."""
         super().__init__("proxmox", ("vms", "files", "pools", "pci", "hosts"), path)
 
+    @override
     def read(self) -> store.State:
         """Return the current state. A task of Proxmox VE ends even if nobody waits for it."""
         state = super().read()

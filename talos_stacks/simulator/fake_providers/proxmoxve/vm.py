@@ -1,7 +1,7 @@
 """``VmLegacy``: a VM. One that starts from a Talos image becomes a simulated machine."""
 
 from collections import Counter
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.simulator.fake_providers.machines import SimulatorClient
 from talos_stacks.simulator.fake_providers.proxmoxve import power, site, vm_migration, vm_rules, vm_state, vm_update
@@ -35,9 +35,11 @@ class Vm(ProxmoxResource):
         self._machines = machines
         self._storage_locks = StorageLocks()
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         return vm_rules.check(inputs)
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """The VMID, MAC addresses and guest agent data are computed."""
         planned = {**({} if state else dict.fromkeys(_COMPUTED, UNKNOWN)), **inputs}
@@ -52,10 +54,12 @@ class Vm(ProxmoxResource):
             planned |= dict.fromkeys(vm_state.NO_AGENT_DATA, UNKNOWN)
         return planned
 
+    @override
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Return the changed properties that replace the VM. For another ID, the bridge cannot tell which one does."""
         return ["__meta" if name == "vmId" else name for name in vm_update.replacements(state, planned, changed)]
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the VM, and boot it if ``started`` is set. ``vmCreateCustom`` keeps a VM that fails to start."""
         self._session.reach(planned["nodeName"])
@@ -110,6 +114,7 @@ class Vm(ProxmoxResource):
             with self._session.store.transaction() as state:
                 state["vms"][str(vm["vmId"])]["machine"] = True
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Return the VM's current configuration, host and power state, if it still exists."""
         self._session.authorize()
@@ -122,6 +127,7 @@ class Vm(ProxmoxResource):
         disks = {"disks": vm_update.read_disks(state, reported["disks"])} if "disks" in state else {}
         return {**state, **configuration, **disks}
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Import a VM by ``HOST/VMID``. Like the real provider, it ignores HOST and looks up the actual one."""
         self._session.authorize()
@@ -135,6 +141,7 @@ class Vm(ProxmoxResource):
         reported = vm_state.reported(stored, {}, running=await power.is_running(stored, self._machines))
         return number, {**reported, "disks": vm_update.imported_disks(reported["disks"])}
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the VM, and reboot it if the real provider would. A VM that then fails to start stays off."""
         self._session.reach(state["nodeName"])
@@ -206,6 +213,7 @@ class Vm(ProxmoxResource):
         elif has_stopped:
             await self._machines.power(uuid, "cycle")
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the VM and its machine, unless the VM is protected.
 

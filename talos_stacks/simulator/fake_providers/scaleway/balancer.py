@@ -1,7 +1,7 @@
 """Load balancers. The inventory has their frontends and backends, and the simulator carries the traffic."""
 
 import re
-from typing import Any
+from typing import Any, override
 
 from pulumiverse_scaleway import loadbalancers
 
@@ -41,22 +41,26 @@ class LoadBalancer(ScalewayResource):
     unreadable = frozenset({"assignFlexibleIp"})
     not_imported = ("privateNetworks",)
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject a public load balancer, which is the provider's default."""
         public = inputs.get("assignFlexibleIp", True) or inputs.get("ipIds") or inputs.get("ipId")
         reason = "assignFlexibleIp: the lab only simulates private load balancers; set it to false"
         return [Failure("assignFlexibleIp", reason)] if public else []
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Overlook another address in the same network (``lbPrivateNetworkSetHash`` in the real provider)."""
         planned = await super().plan(state, inputs)
         old, new = (get(values, "privateNetworks", 0, "privateNetworkId") for values in (state, planned))
         return planned | {"privateNetworks": state["privateNetworks"]} if state and old == new else planned
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         network, address = (get(planned, "privateNetworks", 0, key) for key in ("privateNetworkId", "ipamIds"))
         return {"address": attach(address, network, resource_id, inventory)}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         network = planned["privateNetworks"][0] | {"dhcpConfig": True, "status": "ready", "zone": planned["zone"]}
         addresses = private_ips([network["ipamIds"]], inventory)
@@ -89,14 +93,17 @@ class Backend(ScalewayResource):
     optional_computed = ("healthCheckPort",)
     spellings = frozendict(dict.fromkeys(_DURATIONS, _go_duration))
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         known = (key for key in _DURATIONS if inputs[key] is not UNKNOWN)
         invalid = [key for key in known if not re.fullmatch(f"({_TERM})+", inputs[key])]
         return [Failure(key, f"{key}: expected a duration such as 5s") for key in invalid]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"servers": planned.get("serverIps") or [], "port": planned["forwardPort"]}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         return {"healthCheckPort": planned.get("healthCheckPort") or planned["forwardPort"]}
 
@@ -109,5 +116,6 @@ class Frontend(ScalewayResource):
     replaced_by = frozenset({"backendId", "lbId"})
     spellings = frozendict({"timeoutClient": _go_duration})
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"port": planned["inboundPort"]}

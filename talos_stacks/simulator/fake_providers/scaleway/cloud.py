@@ -8,7 +8,7 @@ import urllib.request
 import uuid
 from collections.abc import Callable, Iterator, Mapping
 from datetime import timedelta
-from typing import Any, Literal, NamedTuple
+from typing import Any, Literal, NamedTuple, override
 
 lazy import obstore
 lazy from obstore.store import S3Store
@@ -165,9 +165,11 @@ class Cloud(cloud.Cloud):
         self._auth_headers: dict[str, str] = {}
         self.storage = storage or S3()
 
+    @override
     def preexisting_in(self, stack: StackFile) -> cloud.Inventory:
         return from_cluster(stack.cluster) | from_foundation(stack.foundation)
 
+    @override
     def check_configuration(self, config: Properties) -> list[Failure]:
         """Check the format of each setting. The real provider does the same, without calling the API."""
         failures = []
@@ -179,6 +181,7 @@ class Cloud(cloud.Cloud):
                 failures.append(Failure(name, f"{name}: invalid format"))
         return failures
 
+    @override
     def configure(self, config: Properties) -> None:
         self._location = {name: config[name] for name in ("projectId", "region", "zone")}
         self._auth_headers = {"x-auth-token": config["secretKey"]}
@@ -189,9 +192,11 @@ class Cloud(cloud.Cloud):
         options = {"method": method, "body": body, "headers": self._auth_headers}
         return await send_request(SCALEWAY_HOST, HTTPS, ssl.create_default_context(), path, **options)
 
+    @override
     def default_location(self, schema: ResourceSchema) -> Properties:
         return {name: value for name, value in self._location.items() if name in schema.inputs}
 
+    @override
     def authorize(self, location: Properties) -> None:
         """Reject a revoked key, any project other than the configured one, and a zone that does not exist."""
         if not self._location:
@@ -203,6 +208,7 @@ class Cloud(cloud.Cloud):
         if location.get("zone") and not re.fullmatch(_ZONES, location["zone"]):
             raise ProviderError(f"zone {location['zone']} could not be found")
 
+    @override
     def generate_id(self, planned: Properties) -> str:
         """Return an id that starts with the resource's zone or region."""
         return f"{planned.get('zone') or planned.get('region') or self._location['zone']}/{uuid.uuid4()}"

@@ -1,6 +1,6 @@
 """Images. A file in object storage is imported as a snapshot, which becomes an image. A failed import is silent."""
 
-from typing import Any
+from typing import Any, override
 
 from pulumiverse_scaleway import block, instance
 from pulumiverse_scaleway import object as storage
@@ -26,9 +26,11 @@ class Bucket(ScalewayResource):
     optional_computed = ("lifecycleRules.id", "versioning")
     unreadable = frozenset({"acl", "forceDestroy"})
 
+    @override
     def new_id(self, planned: Properties) -> str:
         return f"{planned['region']}/{planned['name']}"
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Return the URLs, and name each lifecycle rule."""
         host, rules = f"s3.{planned['region']}.scw.cloud", enumerate(planned.get("lifecycleRules") or ())
@@ -39,12 +41,14 @@ class Bucket(ScalewayResource):
             "versioning": {"enabled": False} | (planned.get("versioning") or {}),
         }
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the bucket on the S3 server too."""
         resource_id, created = await super().create(planned, inputs)
         await self._cloud.storage.create(created["name"])
         return resource_id, created
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Delete the bucket. One that is not empty needs ``forceDestroy``."""
         await self._cloud.storage.delete(state["name"], force=bool(state.get("forceDestroy")))
@@ -62,10 +66,12 @@ class Snapshot(ScalewayResource):
         super().__init__(cloud)
         self._labels: dict[tuple[str, str], dict[str, Any]] = {}
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require ``import``, since snapshots of volumes are not simulated."""
         return [] if "import" in inputs else [Failure("import", "import: the lab only simulates imported snapshots")]
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Read the file's label. With the quota ``import=0``, the import fails silently."""
         self._cloud.authorize(planned)
@@ -74,6 +80,7 @@ class Snapshot(ScalewayResource):
         self._labels[file] = {} if self._cloud.limit("import") == 0 else image_label
         return await super().create(planned, inputs)
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store the image's label, which is empty after a failed import."""
         file = planned["import"]["bucket"], planned["import"]["key"]
@@ -90,10 +97,12 @@ class Image(ScalewayResource):
     computed = ("state",)
     defaults = frozendict({"architecture": "x86_64"})
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         facts, architecture = inventory[planned["rootVolumeId"]]["facts"], planned["architecture"]
         return {"facts": facts, "architecture": architecture, "tags": planned.get("tags") or []}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Succeed even for a broken snapshot. Only the ``state`` output shows the error."""
         return {

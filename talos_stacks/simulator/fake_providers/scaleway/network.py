@@ -3,7 +3,7 @@
 import ipaddress
 from collections.abc import Iterable
 from http import HTTPStatus
-from typing import Any
+from typing import Any, override
 
 from pulumiverse_scaleway import ipam, network
 
@@ -45,15 +45,18 @@ class PrivateNetwork(ScalewayResource):
     optional_computed = ("ipv6Subnets", *(f"ipv4Subnet.{name}" for name in _SUBNET_OUTPUTS))
     not_imported = tuple(f"{subnet}.{name}" for subnet in ("ipv4Subnet", "ipv6Subnets") for name in _SUBNET_OUTPUTS)
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require a subnet, since the lab does not assign one."""
         subnet = get(inputs, "ipv4Subnet", "subnet")
         return [] if subnet else [Failure("ipv4Subnet", "ipv4Subnet: the lab needs an explicit subnet")]
 
+    @override
     def new_id(self, planned: Properties) -> str:
         """Return a regional id. The ``zone`` property is a leftover from earlier provider versions."""
         return self._cloud.generate_id({"region": planned["region"]})
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         cidr = ipaddress.ip_network(planned["ipv4Subnet"]["subnet"])
         for other in dependents(inventory, planned["vpcId"], self.kind):
@@ -61,6 +64,7 @@ class PrivateNetwork(ScalewayResource):
                 raise ProviderError(f"subnet {cidr} overlaps with that of private network {other['name']}")
         return {"cidr": str(cidr)}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Describe the subnet, and add the IPv6 subnet that every private network gets."""
         ipv4, ipv6 = (_subnet(resource_id, cidr, planned) for cidr in (inventory[resource_id]["cidr"], _IPV6_SUBNET))
@@ -89,10 +93,12 @@ class Address(ScalewayResource):
     optional_computed = ("sources.subnetId",)
     spellings = frozendict({"sources": resource.with_bare_ids("privateNetworkId")})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require an address, since the lab does not assign one."""
         return [] if inputs.get("address") else [Failure("address", "address: the lab needs an explicit address")]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Reject an address that is outside the subnet, reserved by Scaleway or already booked."""
         address, network = ipaddress.ip_address(planned["address"]), planned["sources"][0]["privateNetworkId"]
@@ -103,6 +109,7 @@ class Address(ScalewayResource):
             raise ProviderError(f"address {address} is already booked")
         return {"address": str(address), "network": network, "tags": planned.get("tags") or []}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Return the subnet, and the address with the subnet's prefix length."""
         network = inventory[resource_id]["network"]
@@ -110,6 +117,7 @@ class Address(ScalewayResource):
         source = planned["sources"][0] | {"subnetId": derived_uuid(network, cidr)}
         return {"addressCidr": f"{planned['address']}/{cidr.partition('/')[2]}", "sources": [source]}
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Report only the subnet as the source. The provider takes the private network from the inputs."""
         resource_id, state = await super().import_resource(resource_id)
@@ -144,12 +152,14 @@ class PublicGateway(ScalewayResource):
     replaced_by = frozenset({"ipId", "projectId", "zone"})
     constants = frozendict({"allowedIpRanges": ["0.0.0.0/0"], "bastionPort": 61000, "status": "running"})
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         for other in dependents(inventory, planned.get("ipId", ""), self.kind):
             if other is not inventory.get(resource_id):
                 raise ProviderError(f"the address is already attached to gateway {other['name']}")
         return {}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Return the bandwidth in Mbit/s. The lab knows that of the two smallest types."""
         return {"bandwidth": 100 if planned["type"] == "VPC-GW-S" else 1000}
@@ -171,16 +181,19 @@ class GatewayNetwork(ScalewayResource):
     not_imported = PRIVATE_IPS
     spellings = frozendict({"ipamConfigs": resource.with_bare_ids("ipamIpId")})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         legacy = [key for key in ("dhcpId", "enableDhcp", "cleanupDhcp", "staticAddress") if key in inputs]
         return [Failure(key, f"{key}: only legacy gateways support it; use ipamConfigs") for key in legacy]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         config = get(planned, "ipamConfigs", 0, default={})
         if address := config.get("ipamIpId"):
             attach(address, planned["privateNetworkId"], resource_id, inventory)
         return {"routes": bool(config.get("pushDefaultRoute")) and planned["enableMasquerade"]}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         reservations = (other for other in inventory[resource_id]["uses"] if inventory[other]["kind"] == Address.kind)
         return {"macAddress": resource.mac(resource_id).upper(), "privateIps": private_ips(reservations, inventory)}
@@ -204,10 +217,12 @@ class Port(Resource):
     def __init__(self, cloud: Cloud) -> None:
         self._cloud = cloud
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         times = {name: (state or {}).get(name, UNKNOWN) for name in ("createdAt", "updatedAt")}
         return {**self._cloud.default_location(self.schema), **times, **inputs}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         rule = {field: planned[name] for name, field in _API_FIELDS.items()}
         created = await self._call_api("POST", planned["zone"], rule | {"gateway_id": uuid_of(planned["gatewayId"])})
@@ -215,15 +230,18 @@ class Port(Resource):
             raise ProviderError("scaleway-sdk-go: resource is not found")
         return f"{planned['zone']}/{created['id']}", _state(planned["zone"], created)
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         rule = await self._call_api("GET", resource_id)
         return _state(resource_id.partition("/")[0], rule) if rule else None
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         if state := await self.read(resource_id, {}):
             return resource_id, state
         raise ProviderError(f"PAT rule {resource_id} could not be found")
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Restore the private port. The public port derives from the address, so the program changes nothing else."""
         if any(planned[name] != state[name] for name in ("publicPort", "privateIp")):
@@ -234,6 +252,7 @@ class Port(Resource):
             raise ProviderError("scaleway-sdk-go: resource is not found")
         return _state(planned["zone"], updated)
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         await self._call_api("DELETE", resource_id)
 

@@ -3,6 +3,7 @@
 import uuid
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
+from typing import override
 
 from talos_stacks.simulator.fake_providers.cloud import CloudResource, Inventory
 from talos_stacks.simulator.fake_providers.scaleway.cloud import Cloud
@@ -35,6 +36,7 @@ class ScalewayResource(CloudResource):
         self.is_autonamed = "name" in self.schema.inputs
         self.optional_computed = {*self.optional_computed, *self.constants}
 
+    @override
     def can_refer_to(self, resource_id: str, target: str) -> bool:
         """The provider sends an id without its location, and a zone finds only its own resources and its region's."""
         return "zone" not in self.schema.inputs or is_visible(target, resource_id.partition("/")[0])
@@ -43,6 +45,7 @@ class ScalewayResource(CloudResource):
         """Return the outputs that Scaleway chooses or derives. The resource is in the inventory already."""
         return {}
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Keep the state's spelling of each input that has not changed."""
         planned, stored = await super().plan(state, inputs), state or {}
@@ -50,20 +53,24 @@ class ScalewayResource(CloudResource):
         same = (name for name in new if name in old and with_stored_zeros(new[name], old[name]) == old[name])
         return planned | {name: stored[name] for name in same}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the resource, and return it as the provider reads it back."""
         resource_id, created = await super().create(planned, inputs)
         return resource_id, created | self._reported(resource_id)
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         return None if await super().read(resource_id, state) is None else state | self._reported(resource_id)
 
+    @override
     def adjust_imported_inputs(self, inputs: Properties, state: Properties) -> Properties:
         """Apply ``not_imported`` and ``enums``."""
         for path in self.not_imported:
             inputs = _without(inputs, path)
         return inputs | {name: state[name] for name in self.enums}
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Send what has changed, so that other changes in the cloud stay, and return what the cloud has then."""
         kept = {
@@ -73,6 +80,7 @@ class ScalewayResource(CloudResource):
         await super().update(resource_id, state, planned | kept | spelled, inputs)
         return planned | self._reported(resource_id)
 
+    @override
     def _store(self, resource_id: str, planned: Properties, inventory: Inventory) -> None:
         super()._store(resource_id, planned, inventory)
         now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"

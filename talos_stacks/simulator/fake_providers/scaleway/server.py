@@ -4,7 +4,7 @@ The rules are those of internal/services/instance/server.go in terraform-provide
 """
 
 import string
-from typing import Any
+from typing import Any, override
 
 from pulumiverse_scaleway import block, instance
 
@@ -36,6 +36,7 @@ class PlacementGroup(ScalewayResource):
     defaults = frozendict({"policyMode": "optional", "policyType": "max_availability"})
     enums = ("policyMode",)
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Store whether the policy is enforced. It can change only while all Instances are off."""
         is_enforced = planned.get("policyMode") == "enforced"
@@ -71,6 +72,7 @@ class InstanceServer(ScalewayResource):
     not_imported = (*PRIVATE_IPS, "ipIds", *(f"publicIps.{name}" for name in _PUBLIC_IP_OUTPUTS))
     enums = ("bootType",)
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         failures = []
         if ("image" in inputs) == bool(get(inputs, "rootVolume", "volumeId")):
@@ -79,6 +81,7 @@ class InstanceServer(ScalewayResource):
             failures.append(Failure("rootVolume", "rootVolume.volumeType: b_ssd volumes are not supported anymore"))
         return failures
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Treat an Instance without ``state`` in its outputs as started. The real provider always stores it."""
         planned = await super().plan(state, inputs)
@@ -86,6 +89,7 @@ class InstanceServer(ScalewayResource):
             return {name: value for name, value in planned.items() if name != "state"}
         return planned
 
+    @override
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """A new image replaces the Instance, and so does resizing a local root volume. A new type must take that."""
         names = super().replacements(state, planned, changed)
@@ -96,6 +100,7 @@ class InstanceServer(ScalewayResource):
             names.remove("rootVolume")
         return [*names, *(["image"] if "image" in changed else [])]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Attach the volumes. A running Instance cannot change its placement group."""
         current, group = inventory.get(resource_id, {}), planned.get("placementGroupId")
@@ -121,6 +126,7 @@ class InstanceServer(ScalewayResource):
             "stopped": current.get("stopped", not current),
         }
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Describe the root volume, which is named after the image, and add the default security group."""
         zone, image = planned["zone"], inventory.get(planned.get("image", ""), {})
@@ -135,6 +141,7 @@ class InstanceServer(ScalewayResource):
             "placementGroupPolicyRespected": bool(planned.get("placementGroupId")),
         }
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Create the Instance, then power it on. If that fails, it stays in the cloud and in the state."""
         resource_id, created = await super().create(planned, inputs)
@@ -144,16 +151,19 @@ class InstanceServer(ScalewayResource):
             raise PartialCreateError(str(error), resource_id, created) from error
         return resource_id, self._observed(resource_id, created)
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         """Return the observed state. ``image`` stays if the image was deleted (``setServerState``)."""
         current = await super().read(resource_id, state)
         return current and self._observed(resource_id, current)
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Return the observed state. ``replaceOnTypeChange`` is not read, so an update always follows."""
         await super().import_resource(resource_id)
         return resource_id, self._observed(resource_id, self._reported(resource_id)) | {"replaceOnTypeChange": None}
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Update the Instance. It is powered on only if ``state`` changes, and power-cycled only for a new type."""
         changed = changed_properties(state, planned)
@@ -210,6 +220,7 @@ class InstanceServer(ScalewayResource):
         if entry["runs"]:
             await self._cloud.machines.power(uuid_of(resource_id), "on")
 
+    @override
     def _reported(self, resource_id: str) -> Properties:
         """Leave out an image that was deleted."""
         state = super()._reported(resource_id)
@@ -225,6 +236,7 @@ class InstanceServer(ScalewayResource):
             observed[_VOLUMES] = [slots[slot] for slot in sorted(slots)]
         return observed | {"state": "stopped" if entry.get("stopped") else "started"}
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         if self._reported(resource_id).get("protected"):
             raise ProviderError(_PROTECTED)
@@ -271,6 +283,7 @@ class PrivateNic(ScalewayResource):
     not_imported = PRIVATE_IPS
     unreadable = frozenset({"ipamIpIds"})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require one reserved address, because no certificate would cover an address that DHCP picks."""
         reservations = inputs.get("ipamIpIds")  # absent for an imported NIC
@@ -278,15 +291,19 @@ class PrivateNic(ScalewayResource):
             return [Failure("ipamIpIds", "ipamIpIds: the lab only simulates NICs with one reserved address")]
         return []
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"address": attach(planned["ipamIpIds"][0], planned["privateNetworkId"], resource_id, inventory)}
 
+    @override
     def new_id(self, planned: Properties) -> str:
         return f"{planned['serverId']}/{uuid_of(super().new_id(planned))}"
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         return {"macAddress": resource.mac(resource_id), "privateIps": private_ips(planned["ipamIpIds"], inventory)}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Attach the NIC, and create or power on the simulated machine."""
         resource_id, created = await super().create(planned, inputs)
@@ -309,6 +326,7 @@ class PrivateNic(ScalewayResource):
             await self._cloud.machines.power(uuid_of(planned["serverId"]), "off")
         return resource_id, created
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         """Detach the NIC, which makes the machine unreachable."""
         with self._cloud.transaction() as inventory:
@@ -349,14 +367,17 @@ class Volume(ScalewayResource):
     schema, kind = resource_schema(block.Volume), "volume"
     replaced_by = frozenset({"instanceVolumeId", "projectId", "zone"})
 
+    @override
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Shrinking replaces the volume with an empty one (``customDiffCannotShrink`` in the real provider)."""
         shrinks = planned["sizeInGb"] < state["sizeInGb"]
         return [*super().replacements(state, planned, changed), *(["sizeInGb"] if shrinks else [])]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"size": planned["sizeInGb"], "tags": planned.get("tags") or []}
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         updated = await super().update(resource_id, state, planned, inputs)
         with self._cloud.transaction() as inventory:

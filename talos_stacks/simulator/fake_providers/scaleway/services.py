@@ -3,7 +3,7 @@
 import hashlib
 import ipaddress
 import re
-from typing import Any
+from typing import Any, override
 
 from pulumiverse_scaleway import databases, registry, secrets
 
@@ -42,6 +42,7 @@ class Instance(ScalewayResource):
     enums = ("volumeType",)
     unreadable = frozenset({"password"})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Reject a public endpoint, which is the provider's default, and what the provider rejects."""
         endpoint, failures = inputs.get("privateNetwork"), []
@@ -54,6 +55,7 @@ class Instance(ScalewayResource):
             failures.append(Failure("volumeSizeInGb", "volumeSizeInGb: must be a multiple of 5, and unset for lssd"))
         return failures
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Leave a new instance's address open. Like the provider, a preview does not show that an address changes."""
         planned = await super().plan(state, inputs)
@@ -61,12 +63,14 @@ class Instance(ScalewayResource):
             return planned
         return planned | {"privateNetwork": {"ip": UNKNOWN, "port": _PORT} | planned["privateNetwork"]}
 
+    @override
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Of the private endpoint, only the zone forces a replacement."""
         old, new = (get(values, "privateNetwork", "zone") for values in (state, planned))
         names = [name for name in changed if name != "privateNetwork" or new not in (None, old)]
         return super().replacements(state, planned, names)
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         """Take the requested address, or else the lowest free one, as in the provider's recordings."""
         endpoint, current = planned["privateNetwork"], inventory.get(resource_id, {})
@@ -80,6 +84,7 @@ class Instance(ScalewayResource):
         hosts = list(ipaddress.ip_network(inventory[endpoint["pnId"]]["cidr"]))[2:-2]
         return {"address": next(str(host) for host in hosts if str(host) not in taken)}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         """Describe the endpoint. IPAM lists its address only if IPAM has chosen it."""
         endpoint, address = planned["privateNetwork"], inventory[resource_id]["address"]
@@ -95,6 +100,7 @@ class Instance(ScalewayResource):
             "privateIps": [reservation] if endpoint.get("enableIpam") else [],
         }
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Reject another engine. The real provider then moves the data to an instance with another id."""
         if planned.get("engine") != state.get("engine"):
@@ -111,6 +117,7 @@ class _Named(ScalewayResource):
     references = (("instanceId", "database instance"),)
     replaced_by = frozenset({"instanceId", "name", "region"})
 
+    @override
     def new_id(self, planned: Properties) -> str:
         """Return the key in the inventory. Raises ProviderError if it exists."""
         key = self._key(f"{planned['instanceId']}/{planned['name']}")
@@ -118,18 +125,23 @@ class _Named(ScalewayResource):
             raise ProviderError(f"{self.kind} {planned['name']} already exists")
         return key
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         return f"{planned['instanceId']}/{planned['name']}", (await super().create(planned, inputs))[1]
 
+    @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
         return await super().read(self._key(resource_id), state)
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         return resource_id, (await super().import_resource(self._key(resource_id)))[1]
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         return await super().update(self._key(resource_id), state, planned, inputs)
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         await super().delete(self._key(resource_id), state)
 
@@ -151,10 +163,12 @@ class User(_Named):
     schema, kind = resource_schema(databases.User), "database user"
     unreadable = frozenset({"password"})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require ``password``. Whether the real plugin sends its write-only variant is unverified."""
         return [] if "password" in inputs else [Failure("password", "password: required in the lab")]
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         password = planned["password"]
         if not 8 <= len(password) <= 128 or not all(re.search(pattern, password) for pattern in _CHARACTER_CLASSES):
@@ -170,12 +184,15 @@ class Privilege(ScalewayResource):
     replaced_by = frozenset({"instanceId", "region"})
     constants = frozendict({"permissionStatus": "synced"})
 
+    @override
     def new_id(self, planned: Properties) -> str:
         return f"{planned['instanceId']}/{planned['databaseName']}/{planned['userName']}"
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         return {"effectivePermission": planned["permission"]}
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         for kind, name in ((Database.kind, planned["databaseName"]), (User.kind, planned["userName"])):
             if name not in {entry["name"] for entry in dependents(inventory, planned["instanceId"], kind)}:
@@ -203,19 +220,23 @@ class Version(ScalewayResource):
     constants = frozendict({"status": "enabled"})
     unreadable = frozenset({"data"})
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require ``data``. Whether the real plugin sends its write-only variant is unverified."""
         return [] if "data" in inputs else [Failure("data", "data: required in the lab")]
 
+    @override
     def new_id(self, planned: Properties) -> str:
         """Return the secret's id with the next revision number."""
         with self._cloud.transaction() as inventory:
             revisions = [version["revision"] for version in dependents(inventory, planned["secretId"], self.kind)]
         return f"{planned['secretId']}/{max(revisions, default=0) + 1}"
 
+    @override
     def admit(self, resource_id: str, planned: Properties, inventory: Inventory) -> dict[str, Any]:
         return {"revision": int(resource_id.rpartition("/")[2]), "data": _digest(planned["data"])}
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         return {"revision": str(inventory[resource_id]["revision"])}
 
@@ -227,6 +248,7 @@ class Namespace(ScalewayResource):
     replaced_by = frozenset({"name", "projectId", "region"})
     computed = ("endpoint",)
 
+    @override
     def assigned(self, resource_id: str, planned: Properties, inventory: Inventory) -> Properties:
         return {"endpoint": f"rg.{planned['region']}.scw.cloud/{planned['name']}"}
 

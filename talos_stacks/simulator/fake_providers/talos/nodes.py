@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 from datetime import timedelta
 from functools import partial
+from typing import override
 
 import yaml
 
@@ -40,6 +41,7 @@ class ConfigurationApply(Resource):
 
     schema = client.CONFIGURATION_APPLY
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         """Require one config, one client configuration and a valid mode, with the real provider's errors."""
         present = [key for key in ("machineConfigurationInput", "machineConfigurationInputWo") if key in inputs]
@@ -56,6 +58,7 @@ class ConfigurationApply(Resource):
         message = f'Attribute apply_mode value must be one of: [{allowed}], got: "{mode}"'
         return [Failure("", f"Invalid Attribute Value Match. {message}. Examine values at '{name}.applyMode'.")]
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Merge the patches, and keep write-only values out of the state. Only ``machineConfiguration`` is exact."""
         planned = {name: normalized(value) for name, value in inputs.items() if not name.endswith("Wo")}
@@ -75,16 +78,19 @@ class ConfigurationApply(Resource):
         planned["resolvedApplyMode"] = await _resolve_mode(state, planned, inputs, merged)
         return planned
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         await _apply(planned, inputs, "create")
         if (timeouts := inputs.get("timeouts")) and set(timeouts) != _TIMEOUTS:
             raise ProviderError("recovered raw state does not byte-for-byte match the original raw state")
         return _APPLY_ID, planned
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         await _apply(planned, inputs, "update")
         return planned
 
+    @override
     async def delete(self, resource_id: str, state: Properties) -> None:
         if get(state, "onDestroy", "reset") is True:
             await _reset(state)
@@ -186,16 +192,19 @@ class Bootstrap(Resource):
 
     schema = client.BOOTSTRAP
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         check_clients(inputs)
         return []
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Default the endpoint to the node, and keep write-only values out of the state."""
         planned = {name: value for name, value in inputs.items() if not name.endswith("Wo")}
         planned.setdefault("endpoint", inputs["node"])
         return planned
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Retry the bootstrap until it succeeds or times out. Only InvalidArgument fails immediately."""
         credentials = client.credentials(inputs)
@@ -207,6 +216,7 @@ class Bootstrap(Resource):
         )
         return _BOOTSTRAP_ID, planned
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Import with any id, without contacting the node. All properties are null."""
         names = ("clientConfiguration", "clientConfigurationWo", "endpoint", "node")
@@ -218,6 +228,7 @@ class Kubeconfig(Resource):
 
     schema = client.KUBECONFIG
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Keep the stored kubeconfig unless it expires soon. An invalid certificate is an error."""
         planned = {"certificateRenewalDuration": "720h", "endpoint": inputs["node"], **inputs}
@@ -226,10 +237,12 @@ class Kubeconfig(Resource):
             computed = dict.fromkeys(_COMPUTED, UNKNOWN)
         return {**planned, **computed}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         cluster, fetched = await _fetch(planned, "create")
         return cluster, {**planned, **fetched}
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Fetch a new kubeconfig if the stored one expires soon."""
         if not _expires_soon(state, planned):

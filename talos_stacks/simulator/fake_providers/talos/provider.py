@@ -8,6 +8,7 @@ import urllib.error
 import urllib.request
 from datetime import timedelta
 from pathlib import Path
+from typing import override
 from urllib.parse import urlsplit
 
 from talos_stacks.machinery import Bundle, ConfigError, contract_of, generate_secrets, read_secrets_yaml
@@ -46,6 +47,7 @@ class MachineSecrets(Resource):
 
     schema = client.MACHINE_SECRETS
 
+    @override
     def check(self, name: str, inputs: Properties) -> list[Failure]:
         version = inputs.get("talosVersion")
         if version in (None, UNKNOWN):
@@ -57,6 +59,7 @@ class MachineSecrets(Resource):
             raise ProviderError(f'Invalid version: error parsing version "{shown}"') from error
         return []
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Like the real provider, plan the computed values as unknown after any change, although they stay the same."""
         version = inputs.get("talosVersion")
@@ -67,6 +70,7 @@ class MachineSecrets(Resource):
         computed = {name: state.get(name) for name in ("talosVersion", *_COMPUTED)}
         return {**computed, "clientConfiguration": UNKNOWN} if _expires_soon(state) else computed
 
+    @override
     def replacements(self, state: Properties, planned: Properties, changed: list[str]) -> list[str]:
         """Replace the secrets only if the version is lowered."""
         before, after = state.get("talosVersion"), planned["talosVersion"]
@@ -74,6 +78,7 @@ class MachineSecrets(Resource):
             return []
         return ["talosVersion"]
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Generate new secrets in a thread, because a 4096-bit RSA key is slow.
 
@@ -83,6 +88,7 @@ class MachineSecrets(Resource):
         secrets = await asyncio.to_thread(generate_secrets, str(contract))
         return _RESOURCE_ID, _state(secrets, planned["talosVersion"])
 
+    @override
     async def import_resource(self, resource_id: str) -> tuple[str, Properties]:
         """Import the secrets.yaml whose path is the id. Its version is v1.3, or v1.2 if it has an AES-CBC secret."""
         try:
@@ -94,6 +100,7 @@ class MachineSecrets(Resource):
             raise ProviderError(f"failed to unmarshal machine secrets: {resource_id}: {error}") from error
         return _RESOURCE_ID, _state(secrets, "v1.2" if secrets.aescbc_encryption_secret else "v1.3")
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Keep the secrets, and renew the client certificate if it expires soon."""
         computed = {**state, "talosVersion": planned["talosVersion"]}
@@ -136,15 +143,18 @@ class Schematic(Resource):
             raise ProviderError("failed to create Image Factory client: imageFactoryUrl must be an https address")
         self._factory_url = url.rstrip("/")
 
+    @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
         """Return the inputs. Only the factory can compute the id."""
         return {name: normalized(value) for name, value in inputs.items()}
 
+    @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
         """Upload the schematic. Unlike an update, this takes the text from the inputs, which are not normalized."""
         resource_id = await asyncio.to_thread(self._post, inputs.get("schematic") or "")
         return resource_id, inputs
 
+    @override
     async def update(self, resource_id: str, state: Properties, planned: Properties, inputs: Properties) -> Properties:
         """Upload the new schematic. Pulumi keeps the resource's id, but the ``id`` property changes."""
         return {**planned, "id": await asyncio.to_thread(self._post, planned.get("schematic") or "")}
@@ -198,5 +208,6 @@ class Talos(Provider):
         self._schematic = Schematic()
         self.resources = by_token(MachineSecrets(), ConfigurationApply(), Bootstrap(), Kubeconfig(), self._schematic)
 
+    @override
     async def configure(self, config: Properties) -> None:
         self._schematic.use_factory(config.get("imageFactoryUrl") or _DEFAULT_FACTORY)

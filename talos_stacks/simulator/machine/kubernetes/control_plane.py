@@ -6,6 +6,7 @@ import json
 import ssl
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
+from typing import override
 
 from talos_stacks.clients.talos import https, tls
 from talos_stacks.clients.talos.machine_config import tag
@@ -222,11 +223,13 @@ class ControlPlane(ControlPlaneProcesses):
         token_id = str(self._session.settings.cluster.get("token", "")).partition(".")[0]
         return await etcd.get(f"{_SECRETS}kube-system/bootstrap-token-{token_id}") is None
 
+    @override
     def close(self) -> None:
         super().close()
         self._files.remove()
         self._secrets_version = ""
 
+    @override
     def arguments(self, name: str) -> Iterable[tuple[str, str]]:
         version = self._session.static_pods.polled[name].versions[SECRETS_VERSION]
         if version != self._secrets_version:
@@ -234,13 +237,16 @@ class ControlPlane(ControlPlaneProcesses):
             self._secrets_version = version
         return _COMPONENTS[name](self._session, self._files)
 
+    @override
     def desired_spec(self, name: str) -> Pod | None:
         return self._session.static_pods.polled.get(name)
 
+    @override
     def started(self, name: str, spec: object) -> None:
         assert isinstance(spec, Pod)  # noqa: S101 - desired_spec returned it
         self._containers[name] = Container(spec, log=self._children[name].output)
 
+    @override
     def stopping(self, name: str) -> None:
         """Record an API server restart, and forget the container of a disabled component."""
         if name == API_SERVER:
@@ -248,15 +254,18 @@ class ControlPlane(ControlPlaneProcesses):
         if self.desired_spec(name) is None:
             del self._containers[name]
 
+    @override
     def program(self, name: str) -> Path | None:
         """Return the binary for the pod's version, or None if that version is not built."""
         folder = find_programs(tag(self._session.static_pods.polled[name].image))
         return folder / name if folder else None
 
+    @override
     def admin_tls(self) -> ssl.SSLContext:
         """Return an admin TLS context, which Talos can always issue because it has the CA key."""
         return admin_tls(self._session.settings)
 
+    @override
     async def reconcile(self) -> None:
         """Apply the manifests of the current configuration and the objects of faults, and probe the components."""
         await self._applier.reconcile()

@@ -6,6 +6,7 @@ Sources: membership.go, service.go and pki.go in controllers/etcd, and internal/
 import asyncio
 import contextlib
 import math
+from typing import override
 
 from talos_stacks.clients.talos.gen.resources_pb2 import EtcdMembershipStatusSpec as Membership
 from talos_stacks.clients.talos.gen.resources_pb2 import EtcdPKIStatusSpec, EtcdServiceSpecSpec
@@ -47,30 +48,36 @@ class ManagedEtcd(Etcd):
         return EtcdServiceSpecSpec(image=spec.image, args=spec.arguments, ca_fingerprint=spec.ca_fingerprint)
 
     @property
+    @override
     def holds_boot(self) -> bool:
         """Whether the boot waits for etcd. It waits only for the services that are loaded when it gets there."""
         return self._booted_with_data and bool(self.state) and not self.healthy
 
     @property
+    @override
     def can_leave(self) -> bool:
         return self.membership.phase != Membership.PREPARING
 
     @property
+    @override
     def is_member(self) -> bool:
         return self.membership.phase in (Membership.LEARNER, Membership.MEMBER) or bool(self.membership.member_id)
 
     @property
+    @override
     def not_ready(self) -> str:
         if self.membership.phase in (Membership.LEAVING, Membership.LEFT):
             return "etcd member left the cluster, the machine should be rebooted to join the cluster back"
         return "etcd is not ready yet" if self.membership.phase == Membership.PREPARING else ""
 
+    @override
     def bootstrap(self, *, recover: bool = False, skip_hash_check: bool = False) -> None:
         """Store the request, which replaces an earlier one. An earlier recovery's error stays until etcd starts."""
         self._recover = recover
         self._skip_hash_check = skip_hash_check
         self._bootstrap.set()
 
+    @override
     async def run(self) -> None:
         """Enter the cluster and run the member, until it leaves or the task is canceled."""
         while not is_synchronized(self._session):  # Talos issues no certificate before that.
@@ -83,6 +90,7 @@ class ManagedEtcd(Etcd):
                 self._bootstrap.clear()
                 await self._supervise(initial)
 
+    @override
     async def leave(self) -> None:
         """Leave the cluster. Raises EtcdError, and then the request is withdrawn."""
         self._note_member_id()
@@ -151,6 +159,7 @@ class ManagedEtcd(Etcd):
         self.process.wipe()
         self._machine.member = 0
 
+    @override
     def _fail(self, event: JournalEvent, reason: str) -> None:
         """Report a failed recovery, which is the only failure before the launch. No service shows it."""
         self._recovery_error = f"failed to recover etcd from the snapshot: {reason}"
@@ -213,6 +222,7 @@ class ManagedEtcd(Etcd):
             self._machine.record(JournalEvent.ETCD_FAILED, why=reason)
             await self._session.clock.sleep(_FAILED_CHECK_INTERVAL, at_least=1.0)
 
+    @override
     def _note_promotion(self) -> None:
         super()._note_promotion()
         self._marker.unlink(missing_ok=True)
@@ -228,6 +238,7 @@ class ManagedEtcd(Etcd):
         if not self._left and self.pki_status != self._desired_pki():
             self._issue_certificates()
 
+    @override
     def _issue_certificates(self) -> None:
         super()._issue_certificates()
         self.pki_status = self._desired_pki()

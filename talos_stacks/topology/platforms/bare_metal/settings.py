@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from typing import Annotated, Literal, Self
+from typing import Annotated, Literal, Self, override
 from urllib.parse import urlsplit
 
 from pydantic import Field, ValidationInfo, field_validator, model_validator
@@ -110,16 +110,19 @@ class BareMetalNode(Node):
     """The server's Redfish BMC. With it, `up` boots a new node from the ISO itself."""
 
     @property
+    @override
     def has_tpm(self) -> bool:
         """Always true: the machine is not queried, and most have a TPM."""
         return True
 
     @property
+    @override
     def selected_disk(self) -> Disk | None:
         """The install disk, or None if the boot image is the system disk."""
         return self.install_disk
 
     @property
+    @override
     def declared_disks(self) -> dict[tuple[str, ...], Disk]:
         """The named disks, and the install disk if it is none of them."""
         named: dict[tuple[str, ...], Disk] = {("disks", name): disk for name, disk in self.disks.items()}
@@ -128,6 +131,7 @@ class BareMetalNode(Node):
         return {("installDisk",): self.install_disk, **named}
 
     @property
+    @override
     def other_disks(self) -> tuple[Disk, ...]:
         """The named disks other than the install disk."""
         return tuple(disk for disk in self.disks.values() if disk != self.install_disk)
@@ -166,32 +170,39 @@ class BareMetalSettings(Platform):
     """Local volumes by name. Each is mounted at /var/mnt/<name> and visible to the kubelet."""
 
     @property
+    @override
     def talos_platform(self) -> str:
         """The value of ``talosPlatform``."""
         return self.talos_platform_given
 
     @property
+    @override
     def leases(self) -> bool:
         """Whether the platform gives the nodes their addresses, so that no config may make them static."""
         return self.talos_platform != METAL
 
     @property
+    @override
     def gives_ipv6(self) -> bool:
         """Always true: a platform's metadata can configure IPv6 next to DHCP."""
         return True
 
+    @override
     def link_of(self, node: Node) -> Link | None:
         """Return the node's own link, or else the platform's."""
         return (node.link if isinstance(node, BareMetalNode) else None) or self.link
 
+    @override
     def common_volume_names(self) -> tuple[str, ...]:
         """Return the names in `platform.volumes`."""
         return tuple(self.volumes)
 
+    @override
     def declared_volumes(self, node: Node) -> Mapping[str, Volume]:
         """Return `platform.volumes`."""
         return self.volumes
 
+    @override
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return the volumes that cover the node's role, and whose disks it has."""
         disks = node.disks if isinstance(node, BareMetalNode) else {}

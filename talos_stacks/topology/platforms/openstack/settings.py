@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from ipaddress import IPv4Address
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal, override
 
 from pydantic import AfterValidator, Field
 
@@ -68,21 +68,25 @@ class OpenStackNode(Node):
         return {name: volume for name, volume in self.volumes.items() if not volume.retire}
 
     @property
+    @override
     def is_vm(self) -> bool:
         """Always true on this platform."""
         return True
 
     @property
+    @override
     def is_imported(self) -> bool:
         """Whether the node has `adopt`."""
         return self.adopt is not None
 
     @property
+    @override
     def interfaces(self) -> tuple[str, ...]:
         """Only eth0, because a server has one port."""
         return ("eth0",)
 
     @property
+    @override
     def system_disk_size(self) -> int | None:
         """The boot volume size, if the node sets its own."""
         return self.boot_volume.size if self.boot_volume else None
@@ -197,6 +201,7 @@ class OpenStackSettings(Platform):
     talos_api: ForwardedApis = ForwardedApis()
     """Access to the Talos and Kubernetes APIs from outside the cloud's network."""
 
+    @override
     def login_inputs(self) -> dict[str, str]:
         """Return the provider's inputs that say who logs in."""
         if self.user is None:
@@ -205,22 +210,26 @@ class OpenStackSettings(Platform):
         return {"userName": self.user.name, "tenantName": self.user.project, **domains}
 
     @property
+    @override
     def server_scope(self) -> str:
         """The region. The stack file does not name the project of an application credential."""
         return f"{self.region} of {self.auth_url}"
 
     @property
+    @override
     def exposing_keys(self) -> tuple[str, ...]:
         """The keys of the floating IPs and of an existing network. The stack's own router lets no connection in."""
         values = {"network": self.network, "floatingAddress": self.floating_address, "gateway": self.gateway}
         return tuple(key for key, value in values.items() if value)
 
     @property
+    @override
     def public_load_balancer(self) -> IPv4Address | None:
         """The floating IP, if it is attached to the load balancer."""
         return self.floating_address if self.load_balancer else None
 
     @property
+    @override
     def gateway_addresses(self) -> tuple[IPv4Address, ...]:
         """The gateway's address, followed by the floating IP that replaces its forward to the Kubernetes API."""
         if self.gateway is None:
@@ -230,40 +239,48 @@ class OpenStackSettings(Platform):
         return (self.gateway.address,)
 
     @property
+    @override
     def port_forward_mode(self) -> PortForwardMode:
         """The value of ``talosApi.open``. Without a gateway, which validation requires, nothing is forwarded."""
         return self.talos_api.open if self.gateway else False
 
     @property
+    @override
     def forwards_need_state(self) -> bool:
         """A forward is recognized by its subnet, and only the state knows the ID of one that the stack has created."""
         return bool(self.port_forward_mode) and self.network is None
 
     @property
+    @override
     def has_managed_forwards(self) -> bool:
         """True in both open modes, because a forward to a node in maintenance mode never stays open."""
         return bool(self.port_forward_mode)
 
     @property
+    @override
     def endpoint_forward(self) -> IPv4Address | None:
         """The floating IP of the VIP or load balancer."""
         return self.floating_address
 
     @property
+    @override
     def has_security_groups(self) -> bool:  # type: ignore[override]  # a constant on the other platforms
         """Whether the ports get security groups, which need port security."""
         return self.network is None or self.network.port_security
 
     @property
+    @override
     def drops_pod_addresses(self) -> bool:
         """Whether port security drops packets that have the address of a pod."""
         return self.has_security_groups and not self.routes_pods
 
+    @override
     def worker_security_groups(self) -> tuple[str, ...]:
         """Return the groups in ``securityGroups``."""
         return self.security_groups
 
     @property
+    @override
     def has_existing_pool(self) -> bool:  # type: ignore[override]  # a constant on the other platforms
         """Whether ``loadBalancerPool`` names a pool for the control plane nodes."""
         return bool(self.load_balancer_pool)
@@ -276,10 +293,12 @@ class OpenStackSettings(Platform):
         """Return a server's boot volume, or None if it boots from its flavor's disk."""
         return (node.boot_volume if isinstance(node, OpenStackNode) else None) or self.boot_volume
 
+    @override
     def declared_volumes(self, node: Node) -> Mapping[str, DeclaredVolume]:
         """Return a server's `volumes`."""
         return node.volumes if isinstance(node, OpenStackNode) else {}
 
+    @override
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return a server's volumes by name."""
         volumes = node.kept_volumes if isinstance(node, OpenStackNode) else {}

@@ -2,7 +2,7 @@
 
 import re
 from collections import abc
-from typing import Annotated, Any, ClassVar, Literal, Self
+from typing import Annotated, Any, ClassVar, Literal, Self, override
 
 from pydantic import AfterValidator, Field
 
@@ -233,45 +233,54 @@ class ProxmoxNode(Node):
         return {EPHEMERAL: self.ephemeral, **volumes} if self.ephemeral else volumes
 
     @property
+    @override
     def is_vm(self) -> bool:
         """Always true on this platform."""
         return True
 
     @property
+    @override
     def vm_title(self) -> str:
         """The VM by its ID."""
         return f"VM {self.vm_id}"
 
     @property
+    @override
     def is_imported(self) -> bool:
         """Whether the node has `adopt`."""
         return self.adopt
 
+    @override
     def as_imported(self) -> Self:
         """Return this node with `adopt`. The stack file identifies its VM anyway."""
         return self.model_copy(update={"adopt": True})
 
     @property
+    @override
     def interfaces(self) -> tuple[str, ...]:
         """The primary interface and the additional network devices."""
         return tuple(f"eth{number}" for number in range(1 + len(self.network_devices)))
 
     @property
+    @override
     def has_legacy_bios(self) -> bool:
         """Whether the stack file chooses SeaBIOS."""
         return self.bios == "seabios"
 
     @property
+    @override
     def has_tpm(self) -> bool:
         """Whether the stack file adds a TPM."""
         return self.tpm
 
     @property
+    @override
     def tpm_setting(self) -> str:
         """The setting that adds a virtual TPM."""
         return "tpm: true"
 
     @property
+    @override
     def system_disk_size(self) -> int:
         """The system disk size from the stack file."""
         return self.disk_size
@@ -356,6 +365,7 @@ class ProxmoxSettings(Platform):
     """The only PCI resource mappings that nodes may use. If omitted, they may use any that Proxmox VE has."""
 
     @property
+    @override
     def leases(self) -> bool:
         """Whether ``dhcp`` is set."""
         return self.dhcp
@@ -381,10 +391,12 @@ class ProxmoxSettings(Platform):
         """Return the Proxmox host that downloads a VM's boot image."""
         return self.host if self.shares_images else self.host_of(node)
 
+    @override
     def declared_volumes(self, node: Node) -> abc.Mapping[str, DataDisk]:
         """Return a VM's `volumes`."""
         return node.volumes if isinstance(node, ProxmoxNode) else {}
 
+    @override
     def volumes_of(self, node: Node) -> abc.Mapping[str, LocalVolume]:
         """Return a VM's mounted volumes by name."""
         mounted = {}
@@ -394,6 +406,7 @@ class ProxmoxSettings(Platform):
                 mounted[name] = LocalVolume.filling(disk, volume.size, name, volume.filesystem)
         return mounted
 
+    @override
     def ephemeral_of(self, node: Node) -> SlottedDisk | None:
         """Return a VM's separate disk for /var."""
         if isinstance(node, ProxmoxNode) and node.ephemeral:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Address
-from typing import Annotated, ClassVar, Literal
+from typing import Annotated, ClassVar, Literal, override
 
 from pydantic import Field
 
@@ -89,16 +89,19 @@ class ScalewayNode(Node):
     """An existing Instance to import into the stack unchanged. Remove this key after the import."""
 
     @property
+    @override
     def is_vm(self) -> bool:
         """Always true on this platform."""
         return True
 
     @property
+    @override
     def is_imported(self) -> bool:
         """Whether the node has `adopt`."""
         return self.adopt is not None
 
     @property
+    @override
     def system_disk_size(self) -> int | None:
         """The root volume size, if the node sets its own."""
         return self.root_volume.size if self.root_volume else None
@@ -216,26 +219,31 @@ class ScalewaySettings(Platform):
     ID>, because bucket names are global."""
 
     @property
+    @override
     def talos_platform(self) -> str:
         """The value of ``bootImage``."""
         return self.boot_image
 
     @property
+    @override
     def server_scope(self) -> str:
         """The project, in all its zones."""
         return f"project {self.project}"
 
     @property
+    @override
     def kept_talos_platforms(self) -> tuple[str, ...]:
         """Both platforms, unless the stack file sets ``bootImage``."""
         return () if "boot_image" in self.model_fields_set else ("nocloud", "scaleway")
 
     @property
+    @override
     def keeps_kubernetes_api_open(self) -> bool:
         """The value of ``kubernetesApi.open``."""
         return self.kubernetes_api.open
 
     @property
+    @override
     def leases(self) -> bool:
         """Always true: the private network reserves an address for each Instance."""
         return True
@@ -246,12 +254,14 @@ class ScalewaySettings(Platform):
         return region_of(self.zone)
 
     @property
+    @override
     def zones(self) -> tuple[str, ...]:
         """The zones of the region, all of which the private network spans."""
         count = _ZONE_COUNTS.get(self.region, _USUAL_ZONE_COUNT)
         return tuple(sorted({self.zone, *(f"{self.region}-{number + 1}" for number in range(count))}))
 
     @property
+    @override
     def foundation_stack(self) -> str | None:
         """The value of ``foundation``."""
         return self.foundation
@@ -262,11 +272,13 @@ class ScalewaySettings(Platform):
         return self.foundation is None and self.private_network is None
 
     @property
+    @override
     def gateway_addresses(self) -> tuple[IPv4Address, ...]:
         """The gateway's public address."""
         return (self.gateway.address,)
 
     @property
+    @override
     def port_forward_mode(self) -> PortForwardMode:
         """The value of ``talosApi.open``."""
         return self.talos_api.open
@@ -285,11 +297,13 @@ class ScalewaySettings(Platform):
         """Return the volume that an Instance boots from."""
         return (node.root_volume if isinstance(node, ScalewayNode) else None) or self.root_volume
 
+    @override
     def ephemeral_of(self, node: Node) -> SizedDisk | None:
         """Return the separate volume for /var, if any."""
         ephemeral = node.ephemeral if isinstance(node, ScalewayNode) else None
         return _disk(ephemeral) if ephemeral else None
 
+    @override
     def volumes_of(self, node: Node) -> Mapping[str, LocalVolume]:
         """Return an Instance's volumes by name."""
         volumes = node.volumes if isinstance(node, ScalewayNode) else {}
