@@ -9,8 +9,8 @@ and Pulumi deletes the old machine last. A machine that is deleted first takes i
 """
 
 import asyncio
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import cached_property, partial
 from typing import Any
@@ -229,7 +229,7 @@ class MachineSteps:
                 "after_update": lambda _: self._updates.finish(node) if self._is_running(node) else None,
                 "on_error": lambda _: self._updates.fail(node) if self._is_running(node) else None,
             }
-            with _machine_turn(stored) if may_delete else nullcontext():
+            with machine_turn(stored) if may_delete else nullcontext():
                 ignored = self._ignored_inputs(node, request)
                 machine.registration.release(delete_before_replace=may_delete, ignore_changes=ignored)
                 current = await resource.id.future()
@@ -355,7 +355,3 @@ def _changes_only_labels(step: pulumi.ResourceHookArgs) -> bool:
 def _frozen_by(node: Node) -> str:
     """Return the key with which a node's machine must stay as it is, if it has one."""
     return "hold" if node.hold else "retire" if node.retire else ""
-
-
-def _machine_turn(membership: Mapping[str, Any]) -> AbstractContextManager[None]:
-    return machine_turn(membership)

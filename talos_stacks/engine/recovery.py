@@ -107,7 +107,7 @@ def _finish_pending(stack: PulumiStack, deployment: dict[str, Any], *, may_leave
     if has_orphans(deployment) and _refresh_root(stack, deployment, "--clear-pending-creates") is not None:
         raise _new_update_error(stack)
     with suppress(PulumiError):  # The next step that needs the credentials reports this.
-        actions += _store_credentials(stack)
+        actions += store_credentials(stack)
     return actions
 
 
@@ -121,10 +121,6 @@ def _repair_invalid(
     except OrphanError as error:
         hint = "No later run finds it, so delete it yourself before the next update"
         raise OrphanError("\n".join([*actions, str(error), hint])) from None
-
-
-def _store_credentials(stack: PulumiStack) -> list[str]:
-    return store_credentials(stack)
 
 
 def _export(stack: PulumiStack) -> dict[str, Any]:
@@ -291,7 +287,7 @@ def run(
         return 1
     has_credentials = True
     try:
-        actions += _store_credentials(stack)
+        actions += store_credentials(stack)
     except PulumiError as error:
         has_credentials = False
         actions.append(str(error))

@@ -91,7 +91,7 @@ SCENARIOS = {
         "manual  # data",
         "preview --plans .",
         "up --plans . --yes",
-        "destroy --stack lab --yes  # fails",
+        "destroy --stack lab --yes",
     ],
     "running": [
         "kubeconfig",
@@ -208,6 +208,7 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
     monkeypatch.setattr("asyncio.open_connection", AsyncMock(return_value=(None, Mock())))
     mock_http(monkeypatch, lambda _: httpx.Response(503))
     fake_updates(monkeypatch)
+    monkeypatch.setattr("talos_stacks.engine.destroy.snapshot.DestroySnapshot.take", AsyncMock())
     pulumi.errors["ls"] = "error: the state is unreadable"
     monkeypatch.setattr("talos_stacks.engine.backend.set_value", lambda *_: None)
 
