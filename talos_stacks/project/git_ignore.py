@@ -8,36 +8,39 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import chain
+from itertools import chain, groupby
+from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 _HEADING = b"# Credentials that talos-stacks wrote"
 _LARGEST_SEARCHED_FILE = 16 << 20
+_PARENT = attrgetter("parent")
 
 
-def keep_out_of_git(path: Path, *, always: bool = False) -> None:
-    """Make Git ignore one file or directory. Call this before writing to ``path``.
+def keep_out_of_git(*paths: Path, always: bool = False) -> None:
+    """Make Git ignore files or directories. Call this before writing to them.
 
-    The name goes into the ``.gitignore`` beside it, which overrides all other rules and works before ``git init`` too.
-    Outside of repositories and Pulumi projects, that needs ``always``. Raises OSError, also if Git tracks the path.
+    Each name goes into the ``.gitignore`` beside it, which overrides all other rules and works before ``git init`` too.
+    Outside of repositories and Pulumi projects, that needs ``always``. Raises OSError, also if Git tracks a path.
     """
-    folder = path.parent.resolve()
-    markers = (parent / name for parent in (folder, *folder.parents) for name in (".git", "Pulumi.yaml"))
-    if not always and not any(map(os.path.lexists, markers)):
-        return
-    folder.mkdir(parents=True, exist_ok=True)
-    if is_tracked(folder, path.name):
-        problem = (
-            "Git tracks it and would commit the credentials; choose another path, or run `git rm -r --cached` on it"
-        )
-        raise OSError(errno.EEXIST, problem, str(path))
-    if not _succeeds(folder, "check-ignore", "--quiet", "--", f"./{path.name}"):
-        _append_rule(folder / ".gitignore", path.name)
-
-
-def is_tracked(folder: Path, name: str) -> bool:
-    return _succeeds(folder, "--literal-pathspecs", "ls-files", "--error-unmatch", "--", name)
+    for parent, group in groupby(sorted(paths, key=_PARENT), _PARENT):
+        folder = parent.resolve()
+        markers = (above / name for above in (folder, *folder.parents) for name in (".git", "Pulumi.yaml"))
+        if not always and not any(map(os.path.lexists, markers)):
+            continue
+        folder.mkdir(parents=True, exist_ok=True)
+        names = [path.name for path in group]
+        if tracked := _split(_output(folder, "--literal-pathspecs", "ls-files", "-z", "--", *names)):
+            problem = (
+                "Git tracks it and would commit the credentials; choose another path, or run `git rm -r --cached` on it"
+            )
+            raise OSError(errno.EEXIST, problem, str(parent / tracked[0].partition("/")[0]))
+        asked = b"".join(os.fsencode(f"./{name}\0") for name in names)
+        ignored = _split(_output(folder, "check-ignore", "-z", "--stdin", stdin=asked))
+        for name in names:
+            if f"./{name}" not in ignored:
+                _append_rule(folder / ".gitignore", name)
 
 
 def tracks_any(folder: Path, pattern: str) -> bool:
@@ -70,8 +73,7 @@ def files_git_would_commit(project: Path, markers: Sequence[str]) -> Iterator[Fi
             top, git = project.resolve(), (f"--git-dir={scratch}", "--work-tree=.")
 
         def listed(*arguments: str) -> list[str]:
-            output = _output(top, *git, *arguments, "--", ":(attr:!filter)") or b""
-            return [os.fsdecode(name) for name in output.split(b"\0") if name]
+            return _split(_output(top, *git, *arguments, "--", ":(attr:!filter)"))
 
         # Git searches the tracked files much faster than Python. It would read an untracked disk image whole, though.
         pattern = "|".join(markers)
@@ -130,12 +132,17 @@ def _succeeds(folder: Path, *arguments: str) -> bool:
     return _output(folder, *arguments) is not None
 
 
-def _output(folder: Path, *arguments: str) -> bytes | None:
+def _split(output: bytes | None) -> list[str]:
+    """Return the names that Git has printed with ``-z``."""
+    return [os.fsdecode(name) for name in (output or b"").split(b"\0") if name]
+
+
+def _output(folder: Path, *arguments: str, stdin: bytes = b"") -> bytes | None:
     """Run Git in a folder. Return None if it fails, as outside of a repository, or if it is not installed."""
     # The program's environment has the stack's secrets.
     variables = {name: value for name, value in os.environ.items() if not name.startswith("PULUMI_")}
     command = ["git", *arguments]
     try:
-        return subprocess.run(command, cwd=folder, env=variables, capture_output=True, check=True).stdout
+        return subprocess.run(command, cwd=folder, env=variables, input=stdin, capture_output=True, check=True).stdout
     except OSError, subprocess.CalledProcessError:
         return None

@@ -21,9 +21,7 @@ def write_all(files: Mapping[str, str], folder: Path, *, force: bool, private: C
     differing = [str(folder / file) for file, text in files.items() if differs(folder / file, text)]
     if differing and not force:
         raise CliError("\n".join(["nothing was written: these files differ; overwrite them with --force", *differing]))
-    for file in files:
-        if file in private:
-            keep_out_of_git(folder / file, always=True)
+    keep_out_of_git(*(folder / file for file in files if file in private), always=True)
     for file, text in files.items():
         replace_file(folder / file, text, mode=PRIVATE if file in private else None)
 

@@ -4,6 +4,7 @@ import errno
 import os
 import subprocess
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -46,8 +47,8 @@ def test_tracked_path_is_rejected(tmp_path: Path, target: str) -> None:
     (tmp_path / "rendered").mkdir()
     (tmp_path / "rendered" / "key").touch()
     files_added_by_git(tmp_path)
-    with pytest.raises(OSError, match="Git tracks it"):
-        keep_out_of_git(tmp_path / target)
+    with pytest.raises(OSError, match=f"Git tracks it.*/{target}'"):
+        keep_out_of_git(tmp_path / "other", tmp_path / target)
 
 
 def test_private_files_are_ignored_beside_other_files(tmp_path: Path) -> None:
@@ -55,6 +56,17 @@ def test_private_files_are_ignored_beside_other_files(tmp_path: Path) -> None:
     files = {"secrets.yaml": "", "patches/cp/01.yaml": "", "patches/mine.yaml": ""}
     write_all(files, tmp_path, force=False, private=list(files)[:2])
     assert files_added_by_git(tmp_path) == {"patches/mine.yaml"}
+
+
+def test_git_is_asked_once_for_all_files_of_a_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / ".gitignore").write_text("/3.yaml\n")
+    files_added_by_git(tmp_path)
+    files = {f"{folder}{number}.yaml": "" for number in range(5) for folder in ("", "nodes/")}
+    with monkeypatch.context() as patches:
+        patches.setattr(subprocess, "run", run := Mock(wraps=subprocess.run))
+        write_all(files, tmp_path, force=False, private=files)
+    assert [call.args[0].count("check-ignore") for call in run.call_args_list] == [0, 1, 0, 1]
+    assert files_added_by_git(tmp_path) == set() and (tmp_path / ".gitignore").read_text().count("3.yaml") == 1
 
 
 def test_interrupted_write_leaves_no_key_for_git(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
