@@ -13,8 +13,10 @@ import subprocess
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
+from contextvars import ContextVar
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 
 from talos_stacks.core.console import terminal_clock
@@ -96,6 +98,25 @@ def forwarding(on_signal: Callable[[int], object] = lambda _: None) -> Iterator[
         yield forwarder
 
 
+_waiting_work = ContextVar[Iterator[Callable[[], object]]]("waiting_work")
+
+
+@contextmanager
+def meanwhile[T](work: Callable[[], T]) -> Iterator[Callable[[], T]]:
+    """Do some work while the block waits for its first output of Pulumi, and yield a function that returns the result.
+
+    The work must be safe to repeat, which happens if it fails. Its error takes the place of the block's.
+    It needs no thread, so Pulumi still gets every signal.
+    """
+    result = cache(work)
+    with _waiting_work.set(iter([result])):
+        try:
+            yield result
+        except Exception:
+            result()
+            raise
+
+
 def shell_code(returncode: int) -> int:
     """Return the exit code that a shell reports for a process, also for one that a signal has killed."""
     return returncode if returncode >= 0 else 128 - returncode
@@ -163,6 +184,9 @@ class Launch:
     def capture(self, stdin: str = "", timeout: float | None = None) -> Result:
         """Run Pulumi and return its output. A ``timeout`` kills it and raises TimeoutExpired, so it is for reads."""
         with self.started(is_piped=True) as process:
+            for work in _waiting_work.get(()):
+                with suppress(Exception):  # raised again for whoever asks for the result
+                    work()
             try:
                 stdout, stderr = process.communicate(stdin, timeout)
             except subprocess.TimeoutExpired:

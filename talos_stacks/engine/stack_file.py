@@ -55,6 +55,11 @@ class StackFile(StackRef):
         config = {**self.config, "cluster": cluster}
         return replace(self, config=config, misread_values=(), lines={}, inherited={}, is_stored=True)
 
+    def without_secrets(self) -> Self:
+        """Return the stack for a command that uses no secret of the config, so that Pulumi need not decrypt that."""
+        config = {key: value for key, value in self.config.items() if key in PARTS}
+        return replace(self, config=config, has_environment=False, lab_keys=frozenset())
+
     @property
     def origins(self) -> ValueOrigins:
         """The file and line of each value."""

@@ -11,20 +11,20 @@ from talos_stacks.core.console.terminal import print_progress, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.formats.state import convert_cluster_outputs
 from talos_stacks.engine import backend
-from talos_stacks.engine.backend import pulumi_executable
-from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.stack import PulumiStack
-from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.machinery import ConfigError
-from talos_stacks.project.release import describe_newer_state
-from talos_stacks.state import StateIndex
-from talos_stacks.state.own_program import cluster_urns, has_stored_topology, stored_topology
-from talos_stacks.state.resource import KINDS
-from talos_stacks.topology import Topology
-from talos_stacks.topology.node_ranges import mapping
+lazy from talos_stacks.engine.backend import pulumi_executable
+lazy from talos_stacks.engine.passphrase import ask_for_passphrase
+lazy from talos_stacks.engine.stack import PulumiStack
+lazy from talos_stacks.engine.stack_file import StackFile
+lazy from talos_stacks.machinery import ConfigError
 lazy from talos_stacks.migration.secrets_source import secrets_source
+lazy from talos_stacks.project.release import describe_newer_state
+lazy from talos_stacks.state import StateIndex
 lazy from talos_stacks.state.deployed import DeployedState
 lazy from talos_stacks.state.machine_secrets import DeployedSecrets
+lazy from talos_stacks.state.own_program import cluster_urns, has_stored_topology, stored_topology
+lazy from talos_stacks.state.resource import KINDS
+lazy from talos_stacks.topology import Topology
+lazy from talos_stacks.topology.node_ranges import mapping
 
 
 def with_program_topology(

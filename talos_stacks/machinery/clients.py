@@ -4,12 +4,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 
-from cryptography import x509
-from cryptography.hazmat.primitives.hashes import SHA256
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives.hashes import SHA256
 
-from talos_stacks.machinery.pki import client_certificate
 from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
-from talos_stacks.machinery.yaml.emit import dump
+lazy from talos_stacks.machinery.pki import client_certificate
+lazy from talos_stacks.machinery.yaml.emit import dump
 
 BACKDATED = timedelta(minutes=5)
 """How far a certificate is backdated, to allow for nodes whose clocks are behind."""

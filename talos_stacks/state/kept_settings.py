@@ -4,16 +4,16 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig import NodeFacts, Patch, Plan
-from talos_stacks.machineconfig.checks.waivers import is_waived
-from talos_stacks.machineconfig.derived_patches import with_resolver_document
-from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
-from talos_stacks.machineconfig.schematic import FactoryInstaller
-from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES, VersionChange
-from talos_stacks.machinery.releases.versions import Contract, parse_tag
-from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.node import Platform
+lazy from talos_stacks.machineconfig import NodeFacts, Patch, Plan
+lazy from talos_stacks.machineconfig.checks.waivers import is_waived
+lazy from talos_stacks.machineconfig.derived_patches import with_resolver_document
+lazy from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+lazy from talos_stacks.machineconfig.schematic import FactoryInstaller
+lazy from talos_stacks.machineconfig.version_changes.table import VERSION_CHANGES, VersionChange
+lazy from talos_stacks.machinery.releases.versions import Contract, parse_tag
 lazy from talos_stacks.state.deployed import AppliedConfig, DeployedState
+lazy from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.topology.node import Platform
 
 _LABEL = "topology.kubernetes.io/zone"
 _LABEL_PATCH = "all/42-zone."

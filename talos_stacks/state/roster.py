@@ -3,15 +3,15 @@
 import re
 from collections.abc import Iterable
 
-from talos_stacks.clients.talos import decode
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.core.secrets.masking import is_secret_name
-from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
-from talos_stacks.machineconfig.model import Patch
-from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.topology import Node
+lazy from talos_stacks.clients.talos import decode
+lazy from talos_stacks.machineconfig import Plan
+lazy from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+lazy from talos_stacks.machineconfig.model import Patch
+lazy from talos_stacks.machineconfig.placeholder import has_placeholder
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.topology import Node
 
 _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)hostname\b")
 

@@ -3,6 +3,7 @@
 import os
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -40,6 +41,14 @@ def config(checkout, tmp_path, monkeypatch):
     deploy(monkeypatch, ADMIN)
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
     return tmp_path / "config"
+
+
+def test_secrets_of_the_config_are_not_decrypted(run, checkout, monkeypatch):
+    stack_file = checkout / "Pulumi.lab.yaml"
+    stack_file.write_text(f"{stack_file.read_text()}  talos-stacks:token: {{secure: abc}}\n")
+    monkeypatch.setattr(stack_state, "read", read := Mock(wraps=stack_state.read))
+    assert run("kubeconfig", "--stack", "lab")[0] == 0
+    assert not read.call_args.args[0].may_have_secrets
 
 
 def test_default_file_is_created_for_its_owner_only(run, tmp_path, monkeypatch):

@@ -1,6 +1,7 @@
 """Pulumi gets each signal once, is waited for, and never counts as successful after one."""
 
 import json
+import os
 import signal
 import socket
 import subprocess
@@ -10,7 +11,7 @@ from contextlib import contextmanager
 import pytest
 
 from talos_stacks.engine import launcher
-from talos_stacks.engine.launcher import Launch
+from talos_stacks.engine.launcher import Launch, meanwhile
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.statefiles import lock_folder
 from tests.cancellations import CANCELLATIONS, ctrl_c, github, github_again, gitlab
@@ -126,6 +127,26 @@ kill -{name} $$
     PulumiStack(pulumi, "demo", tmp_path).run("stack", "import")
     others = {"other-process", "other-host", "damaged"}
     assert {path.stem for path in locks.iterdir()} == (others if is_removed else {*others, "own"})
+
+
+def test_work_is_done_once_while_pulumi_runs(tmp_path):
+    """Each side of a FIFO waits for the other."""
+    os.mkfifo(fifo := tmp_path / "fifo")
+    with meanwhile(lambda: fifo.write_text("work")) as result:
+        assert Launch(["/bin/cat", str(fifo)], {}).capture().stdout == "work"
+        assert Launch(["/bin/echo", "second"], {}).capture().stdout == "second\n"
+    assert result() == len("work")
+
+
+def test_work_is_done_afterward_if_no_pulumi_runs():
+    with meanwhile(lambda: "done") as result:
+        pass
+    assert result() == "done"
+
+
+def test_error_of_the_work_takes_the_place_of_pulumis():
+    with pytest.raises(ValueError, match="bad file"), meanwhile(lambda: int("bad file")):
+        Launch(["/bin/sh", "-c", "exit 1"], {}).capture().check_returncode()
 
 
 def test_timeout_kills_pulumi():

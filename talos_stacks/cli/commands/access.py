@@ -16,8 +16,8 @@ from talos_stacks.cli.options import Options, deployed_stack
 from talos_stacks.topology.talos_access import ROLES_HELP, TALOS_ROLES
 lazy from talos_stacks.core.console.terminal import print_progress, print_unmasked
 lazy from talos_stacks.core.errors import CliError
-lazy from talos_stacks.engine import audit, stack_state
-lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine import audit
+lazy from talos_stacks.engine.cluster.context import read_stack
 lazy from talos_stacks.engine.cluster.node_ports import note_closed_ports
 lazy from talos_stacks.machinery import talosconfig
 lazy from talos_stacks.machinery.clients import ClientIdentity, issue_identity
@@ -94,15 +94,14 @@ def parse_lifetime(text: str) -> timedelta:
 def run(options: AccessOptions) -> int:
     """Sign the certificate, log it, and only then hand it out."""
     stack = deployed_stack(options)
-    topology = load_topology(stack)
-    nodes = _addresses(topology, options.node)
     account = _user_name()
     if not (options.user or account):
         raise CliError("cannot determine your user name; name the recipient with --user")
     if options.out != STDOUT:
         _check_target(Path(options.out), force=options.force)
         keep_out_of_git(Path(options.out))
-    deployed = stack_state.read(stack)
+    topology, deployed = read_stack(stack.without_secrets())
+    nodes = _addresses(topology, options.node)
     if "talos" in deployed.rotating:
         raise CliError(
             f"{stack.name}: the Talos CA is being rotated; finish that first with"

@@ -15,6 +15,7 @@ lazy from talos_stacks.engine import stack_state
 lazy from talos_stacks.engine.configs.compare import running_and_rendered
 lazy from talos_stacks.engine.configs.render_folders import BOOTSTRAP_FILE, SECRETS_FILE, format_objects, format_secrets
 lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
+lazy from talos_stacks.engine.launcher import meanwhile
 lazy from talos_stacks.findings import plural
 lazy from talos_stacks.machineconfig.config_images import with_kubernetes_images
 lazy from talos_stacks.machineconfig.diff import compare
@@ -60,13 +61,14 @@ _EPILOG = """examples:
 def run(options: Options, out: Path, force: bool) -> int:
     """Read the state, and write all of the files or none."""
     stack = deployed_stack(options)
-    deployed = stack_state.read(stack)
+    with meanwhile(lambda: prepare(stack)) as with_placeholders:
+        deployed = stack_state.read(stack)
     if deployed.rotating:
         raise CliError(
             f"nothing was written: a rotation of {stack.name} is not complete ({', '.join(deployed.rotating)}), so"
             f" nodes may reject the new secrets; finish it first with `talos-stacks up --stack {stack.name}`"
         )
-    prepared = prepare(stack, deployed)
+    prepared = with_placeholders().with_secrets(deployed)
     configs = _applied_configs(deployed)
     pending = list(_pending_changes(prepared, deployed, configs))
     files = {README: _readme(prepared, deployed, pending), **dict(_files(prepared, deployed, configs))}
@@ -102,6 +104,8 @@ def _pending_changes(prepared: PreparedStack, deployed: DeployedState, configs: 
             continue
         if deployed.addresses[name] != str(node.address):
             yield f"{name} is at {deployed.addresses[name]}, but {prepared.file.path.name} has {node.address}"
+        if configs[name] == prepared.final(node):
+            continue
         applied, rendered = running_and_rendered(prepared, node, configs[name])
         if applied.documents != rendered.documents:
             paths = [str(change.location) for change in compare(applied.redacted, rendered.redacted)]

@@ -12,9 +12,11 @@ lazy from talos_stacks.cli.options import Options, deployed_stack
 lazy from talos_stacks.core.console.terminal import print_result, print_unmasked
 lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.engine import stack_state
-lazy from talos_stacks.engine.cluster.context import load_topology
 lazy from talos_stacks.engine.cluster.node_ports import note_closed_ports
+lazy from talos_stacks.engine.launcher import meanwhile
+lazy from talos_stacks.engine.stack_file import StackFile, read_topology
 lazy from talos_stacks.engine.user_config import merge_kubeconfig
+lazy from talos_stacks.topology import Topology
 
 _STDOUT = "-"
 _ABOUT = """Add the cluster's admin credentials to your kubeconfig, and make their context the current one. Your other
@@ -46,7 +48,8 @@ def run(options: Options, out: str | None, force: bool) -> int:
     stack = deployed_stack(options)
     if not (stack.has_cluster or stack.has_own_program):
         raise CliError(f"stack {stack.name} has no cluster, so it has no kubeconfig; name another one with --stack")
-    admin = stack_state.read(stack).admin_kubeconfig
+    with meanwhile(lambda: _topology_if_valid(stack)) as valid_topology:
+        admin = stack_state.read(stack.without_secrets()).admin_kubeconfig
     if not admin:
         raise CliError(
             f"{stack.name} has no kubeconfig yet, because its first update has not finished; run `talos-stacks up`"
@@ -59,11 +62,15 @@ def run(options: Options, out: str | None, force: bool) -> int:
     selection = ["--kubeconfig", str(path)] if out else []
     print_result(f"{context} is now the current context in {path}.")
     print_result(f"Try it with `{shlex.join(['kubectl', *selection, 'get', 'nodes'])}`.")
-    with suppress(CliError):  # An invalid stack file must not withhold the kubeconfig.
-        topology = load_topology(stack)
-        if not topology.platform.keeps_kubernetes_api_open:
-            note_closed_ports(topology)
+    if (topology := valid_topology()) and not topology.platform.keeps_kubernetes_api_open:
+        note_closed_ports(topology)
     return 0
+
+
+def _topology_if_valid(stack: StackFile) -> Topology | None:
+    with suppress(CliError):  # An invalid stack file must not withhold the kubeconfig.
+        return read_topology(stack)
+    return None
 
 
 def _default_paths() -> list[Path]:

@@ -6,11 +6,16 @@ from collections.abc import Hashable
 from dataclasses import dataclass, field
 from functools import cached_property
 
-from cryptography import x509
-from cryptography.hazmat.primitives.asymmetric import ec, ed25519
-from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives.asymmetric import ec, ed25519
+lazy from cryptography.hazmat.primitives.hashes import SHA256
+lazy from cryptography.hazmat.primitives.serialization import (
+    Encoding,
+    NoEncryption,
+    PrivateFormat,
+    load_pem_private_key,
+)
+lazy from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from talos_stacks.clients.talos import tls
 from talos_stacks.clients.talos.errors import CredentialsError

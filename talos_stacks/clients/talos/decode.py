@@ -2,19 +2,22 @@
 
 import contextlib
 import io
-import tarfile
 import zlib
 from collections.abc import Callable, Iterable, Mapping
 from ipaddress import ip_address
 from typing import Any
+lazy import tarfile
 
 import yaml
-from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import DecodeError
 from google.protobuf.timestamp_pb2 import Timestamp
+lazy from google.protobuf.json_format import MessageToDict
 
-from talos_stacks.clients.talos import models
-from talos_stacks.clients.talos.gen import (
+from talos_stacks.clients.talos.machine_config import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
+from talos_stacks.core.machine_identity import MachineIdentity
+from talos_stacks.core.trees import find_value
+lazy from talos_stacks.clients.talos import models
+lazy from talos_stacks.clients.talos.gen import (
     cosi_pb2,
     kubernetes_pb2,
     lifecycle_pb2,
@@ -22,9 +25,6 @@ from talos_stacks.clients.talos.gen import (
     resources_pb2,
     storage_pb2,
 )
-from talos_stacks.clients.talos.machine_config import API_SERVER, CONTROLLER_MANAGER, KUBELET, SCHEDULER, Component
-from talos_stacks.core.machine_identity import MachineIdentity
-from talos_stacks.core.trees import find_value
 
 _TextLoader: Any = getattr(yaml, "CBaseLoader", yaml.BaseLoader)  # Every value stays a string.
 _MAX_KUBECONFIG = 1 << 20  # bytes

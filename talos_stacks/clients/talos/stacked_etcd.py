@@ -8,11 +8,11 @@ from collections.abc import AsyncIterator, Iterator, Mapping
 from http import HTTPStatus
 from typing import Any
 
-from talos_stacks.clients.talos import https
 from talos_stacks.clients.talos.client import Client
-from talos_stacks.clients.talos.credentials import Credentials
-from talos_stacks.clients.talos.errors import Code, TalosError
-from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
+lazy from talos_stacks.clients.talos import https
+lazy from talos_stacks.clients.talos.credentials import Credentials
+lazy from talos_stacks.clients.talos.errors import Code, TalosError
+lazy from talos_stacks.clients.talos.models import EtcdMember, EtcdStatus, Service
 
 PORT = 2379
 _WRONG_CA = "the imported etcd CA must be the one in the node's /etc/kubernetes/pki/etcd"

@@ -1,6 +1,5 @@
 """Load the stack file, the state and the credentials for commands that contact a running cluster."""
 
-import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -8,29 +7,35 @@ from dataclasses import dataclass, field, replace
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
+lazy import asyncio
 
-from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
-from talos_stacks.clients.talos.pool import has_talos
 from talos_stacks.core.console.terminal import print_progress
 from talos_stacks.core.errors import CliError, OperationError
 from talos_stacks.core.machine_identity import Roster
-from talos_stacks.engine import stack_state
-from talos_stacks.engine.cluster import running_configs
-from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.stack_file import StackFile, read_topology
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.identity import find_proven, find_wrong_machines
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node.task_inputs import possible_members, use_routes
-from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.lifecycle.updates.differences import Aspect, Requirements, compare
-from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.project.release import describe_newer_state
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.kept_settings import with_machine_zones
-from talos_stacks.state.roster import desired_roster, recorded_roster
-from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.clients.talos import Credentials, CredentialsError, NotReady, TalosError
+lazy from talos_stacks.clients.talos.pool import has_talos
+lazy from talos_stacks.engine import stack_state
+lazy from talos_stacks.engine.cluster import running_configs
+lazy from talos_stacks.engine.cluster.node_ports import reaching_nodes
+lazy from talos_stacks.engine.launcher import meanwhile
+lazy from talos_stacks.lifecycle.health.identity import find_proven, find_wrong_machines
+lazy from talos_stacks.lifecycle.health.polling import WaitOptions
+lazy from talos_stacks.lifecycle.node.spec import NodeRef
+lazy from talos_stacks.lifecycle.node.task_inputs import possible_members, use_routes
+lazy from talos_stacks.lifecycle.snapshots.storage import SnapshotError
+lazy from talos_stacks.machineconfig.plan import unchecked_plan
+lazy from talos_stacks.project.release import describe_newer_state
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.state.kept_settings import with_machine_zones
+lazy from talos_stacks.state.roster import desired_roster, recorded_roster
+lazy from talos_stacks.topology import Node, Topology
+
+type _Credentials = Credentials
+type _DeployedState = DeployedState
+type _Topology = Topology
 
 
 @dataclass(frozen=True)
@@ -42,9 +47,9 @@ class ClusterContext:
     """
 
     stack: StackFile
-    topology: Topology
-    credentials: Credentials = field(repr=False)
-    state: DeployedState | None = field(repr=False)
+    topology: _Topology
+    credentials: _Credentials = field(repr=False)
+    state: _DeployedState | None = field(repr=False)
     requirements: Requirements = field(default_factory=Requirements)
     arrived: frozenset[str] = frozenset()
     """The nodes that run at their address in the stack file, although the state lacks that move or that node."""
@@ -118,11 +123,12 @@ def open_context(
 
     A gateway's ports to the nodes stay open until ``cleanup`` closes.
     """
-    topology = load_topology(stack)
     deployed: DeployedState | None
+    source = stack if requirements.secrets else stack.without_secrets()
     if talosconfig:
-        credentials = running_configs.read_talosconfig(talosconfig)
-        deployed = stack_state.read_if_available(stack)
+        with meanwhile(lambda: (load_topology(stack), running_configs.read_talosconfig(talosconfig))) as files:
+            deployed = stack_state.read_if_available(source)
+        topology, credentials = files()
         if deployed and not _is_issued_by(credentials, deployed):
             raise CliError(
                 f"{talosconfig}: its current context is not for the cluster {deployed.cluster_name} of stack"
@@ -131,7 +137,7 @@ def open_context(
             )
         cleanup.enter_context(reaching_nodes(stack, topology))
     else:
-        deployed = stack_state.read(stack)
+        topology, deployed = read_stack(source)
         cleanup.enter_context(reaching_nodes(stack, topology))
         credentials = accepted_credentials(topology.nodes, deployed)
     if deployed and requirements.release and (problem := describe_newer_state(stack.name, deployed.written_by)):
@@ -144,6 +150,13 @@ def open_context(
         context = _compare_with_state(context, deployed)
     context.require_identities()
     return context
+
+
+def read_stack(stack: StackFile) -> tuple[Topology, DeployedState]:
+    """Load the topology while Pulumi decrypts the state. Raises CliError, first for the stack file."""
+    with meanwhile(lambda: load_topology(stack)) as topology:
+        deployed = stack_state.read(stack)
+    return topology(), deployed
 
 
 def _is_issued_by(credentials: Credentials, deployed: DeployedState) -> bool:

@@ -9,15 +9,15 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
-from talos_stacks.clients.talos import Client, Credentials, TalosError
-from talos_stacks.clients.talos.errors import Code, CredentialsError, ProxiedError
-from talos_stacks.clients.talos.pool import answers_anonymously
 from talos_stacks.core.errors import CliError
-from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.clients import certificate_expiry
-from talos_stacks.machinery.pem import ML_DSA_HINT, ML_DSA_PROBLEM, is_ml_dsa
-from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology import Node
+lazy from talos_stacks.clients.talos import Client, Credentials, TalosError
+lazy from talos_stacks.clients.talos.errors import Code, CredentialsError, ProxiedError
+lazy from talos_stacks.clients.talos.pool import answers_anonymously
+lazy from talos_stacks.machinery import ConfigError
+lazy from talos_stacks.machinery.clients import certificate_expiry
+lazy from talos_stacks.machinery.pem import ML_DSA_HINT, ML_DSA_PROBLEM, is_ml_dsa
+lazy from talos_stacks.machinery.yaml.load import load
 
 _CONCURRENCY = 16
 

@@ -1,12 +1,12 @@
 """Where the etcd snapshots of a running cluster go, and the snapshot that precedes a risky command."""
 
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.cluster.context import ClusterContext, run_async
-from talos_stacks.engine.cluster.running_configs import fetch_configs
-from talos_stacks.lifecycle.snapshots.precaution import Precaution
-from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
-from talos_stacks.machinery import parse_configuration
-from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
+lazy from talos_stacks.engine.cluster.context import ClusterContext, run_async
+lazy from talos_stacks.engine.cluster.running_configs import fetch_configs
+lazy from talos_stacks.lifecycle.snapshots.precaution import Precaution
+lazy from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
+lazy from talos_stacks.machinery import parse_configuration
+lazy from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 
 
 def own_keys(context: ClusterContext) -> OwnKeys:

@@ -10,20 +10,20 @@ from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, TalosError, https, stacked_etcd
-from talos_stacks.clients.talos.errors import NO_RESPONSE, ProxiedError, ignore_lost_connection
 from talos_stacks.clients.talos.models import ClusterMember, EtcdMember, EtcdStatus, Service
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos, is_leaving
 from talos_stacks.core import progress
-from talos_stacks.lifecycle.health import clocks, installation, quorum
-from talos_stacks.lifecycle.health.conditions import Condition, in_maintenance
-from talos_stacks.lifecycle.health.installation import RECONFIGURE, may_reconfigure
-from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
-from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_command
-from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
-from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
-from talos_stacks.lifecycle.health.unmet import Unmet
 lazy from talos_stacks.clients.kubernetes import Client as KubernetesClient
 lazy from talos_stacks.clients.kubernetes import KubernetesError, Node
+lazy from talos_stacks.clients.talos.errors import NO_RESPONSE, ProxiedError, ignore_lost_connection
+lazy from talos_stacks.lifecycle.health import clocks, installation, quorum
+lazy from talos_stacks.lifecycle.health.conditions import Condition, in_maintenance
+lazy from talos_stacks.lifecycle.health.installation import RECONFIGURE, may_reconfigure
+lazy from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
+lazy from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_command
+lazy from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
+lazy from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
+lazy from talos_stacks.lifecycle.health.unmet import Unmet
 
 DATA = "/var/lib/etcd/member/snap/db"
 WAITS_FOR_QUORUM = "etcd fails its health check and serves no clients, as it does after starting without quorum"

@@ -8,18 +8,18 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.clients.talos.pool import Addressable, ClientPool, Ports
 from talos_stacks.core import progress
 from talos_stacks.core.concurrency import poll
-from talos_stacks.lifecycle.health.conditions import (
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
+lazy from talos_stacks.clients.talos import Credentials, NotReady
+lazy from talos_stacks.lifecycle.health.conditions import (
     API_RESPONDS,
     IN_MAINTENANCE,
     Condition,
     first_unmet,
     in_maintenance,
 )
-from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 
 
 @dataclass
@@ -61,7 +61,7 @@ def share(new: ClientPool) -> contextlib.AbstractAsyncContextManager[ClientPool]
 
 Report = Callable[[str], None]
 """Receives progress events as lines, which the functions of ``talos_stacks.core.progress`` format."""
-Checks = Iterable[tuple[Addressable, Sequence[Condition]]]
+type Checks = Iterable[tuple[Addressable, Sequence[Condition]]]
 
 HEARTBEAT_INTERVAL = 30.0
 """Seconds between progress lines during a long wait."""

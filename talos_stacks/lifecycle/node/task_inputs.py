@@ -6,11 +6,11 @@ from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
-from talos_stacks.clients.talos import address_map
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, PRESET_NAMES, Check, HealthChecks, WorkloadCheck
 from talos_stacks.topology import KubeadmNode, Node, Topology, port_forwards
+lazy from talos_stacks.clients.talos import address_map
+lazy from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, PRESET_NAMES, Check, HealthChecks, WorkloadCheck
 
 ControlPlanes = Iterable[Node | KubeadmNode | NodeRef]
 

@@ -9,15 +9,15 @@ from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import datetime
 
-from talos_stacks.clients.talos import Credentials, TalosError
-from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
-from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
-from talos_stacks.lifecycle.health import etcd
-from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
-from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.snapshots.encryption import encrypt
-from talos_stacks.lifecycle.snapshots.storage import (
+lazy from talos_stacks.clients.talos import Credentials, TalosError
+lazy from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
+lazy from talos_stacks.clients.talos.pool import Addressable, ClientPool, has_talos
+lazy from talos_stacks.lifecycle.health import etcd
+lazy from talos_stacks.lifecycle.health.etcd_alarms import CORRUPT, alarms_in
+lazy from talos_stacks.lifecycle.health.members import UNREACHABLE, UNREACHABLE_HINT
+lazy from talos_stacks.lifecycle.health.polling import WaitOptions
+lazy from talos_stacks.lifecycle.snapshots.encryption import encrypt
+lazy from talos_stacks.lifecycle.snapshots.storage import (
     AUTOMATIC,
     PLAIN,
     BrokenStreamError,

@@ -14,7 +14,7 @@ from talos_stacks.core.internal_variables import REHEARSAL_FOLDER
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.snapshots.storage import MissingKeyError, SnapshotError, SnapshotStorage
 from talos_stacks.machinery import KeyPair
-from talos_stacks.topology import Topology
+lazy from talos_stacks.topology import Topology
 
 _PURPOSE = b"talos-stacks etcd snapshots, version 1"
 """An input of every derived identity. With another value, no stored snapshot could be decrypted."""

@@ -7,19 +7,22 @@ from functools import partial
 
 from talos_stacks.core.secrets.masking import known_secrets, mask
 from talos_stacks.findings import Path
-from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
-from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.diff import ComparableConfig, comparable_pair
-from talos_stacks.machineconfig.final_config import argument_sources, generate_args, placeholder_config
-from talos_stacks.machineconfig.placeholder import machine_secrets, resolve_patch_secrets
-from talos_stacks.machineconfig.provenance.lookup import OriginsTable, cause_finder
-from talos_stacks.machineconfig.provenance.origins import origins_table, trace_origins
-from talos_stacks.machineconfig.provenance.trace import Origin
-from talos_stacks.machineconfig.value_changes import ValueChange, node_effects, value_changes
-from talos_stacks.machinery import Bundle
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.differences import ChangedValue, Differences
-from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.updates.pending import PendingChanges, compare_nodes
+lazy from talos_stacks.machineconfig import Plan
+lazy from talos_stacks.machineconfig.diff import ComparableConfig, comparable_pair
+lazy from talos_stacks.machineconfig.final_config import argument_sources, generate_args, placeholder_config
+lazy from talos_stacks.machineconfig.placeholder import machine_secrets, resolve_patch_secrets
+lazy from talos_stacks.machineconfig.provenance.lookup import OriginsTable, cause_finder
+lazy from talos_stacks.machineconfig.provenance.origins import origins_table, trace_origins
+lazy from talos_stacks.machineconfig.provenance.trace import Origin
+lazy from talos_stacks.machineconfig.value_changes import ValueChange, node_effects, value_changes
+lazy from talos_stacks.machinery import Bundle
+lazy from talos_stacks.state.deployed import DeployedState
+lazy from talos_stacks.state.differences import ChangedValue, Differences
+lazy from talos_stacks.topology import Node, Topology
+
+type _Plan = Plan
+type _Bundle = Bundle
 
 
 class Aspect(Flag):
@@ -60,6 +63,8 @@ class Requirements:
     """The nodes whose deployed machines the user has declared lost."""
     release: bool = True
     """Whether the state must not be from a newer release. Only a command that changes nothing may do without that."""
+    secrets: bool = True
+    """Whether the command may use a secret of the stack's config."""
 
     def rejects(self, difference: Difference) -> bool:
         if difference.node in self.besides:
@@ -69,7 +74,7 @@ class Requirements:
         return difference.aspect in (self.control_planes if difference.is_control_plane else self.workers)
 
 
-READ_ONLY = Requirements(identity=False, release=False)
+READ_ONLY = Requirements(identity=False, release=False, secrets=False)
 """For a command that reports on the deployed nodes, and must work whatever is wrong."""
 
 
@@ -111,8 +116,8 @@ def _compare_node(node: Node, state: DeployedState, owner: str) -> Iterator[Diff
 class DesiredConfigs:
     """The machine config of each deployed node that stays, and all that it was generated from."""
 
-    plan: Plan
-    bundle: Bundle = field(repr=False)
+    plan: _Plan
+    bundle: _Bundle = field(repr=False)
     secrets: Mapping[str, str] = field(repr=False)
     """The values of the secrets in the patches, by name."""
     texts: Mapping[str, str] = field(repr=False)
