@@ -5,6 +5,7 @@
 The package is imported as ``talos_stacks.components``, so its modules import each other relatively.
 """
 
+from talos_stacks.core.dynamic_providers import patch_program
 from talos_stacks.state.report import start_report
 
 lazy from .bring_up import BringUp, BringUpArgs
@@ -25,4 +26,5 @@ lazy from .testing import MockedStack, run_with_mocks
 if __name__ == "components":
     raise ImportError("import talos_stacks.components instead of components, which would load every class twice")
 
+patch_program()  # The Automation API and tests can import talos_stacks before Pulumi.
 start_report()  # A program of the user's own can use any component, and its report must exist even if it is empty.

@@ -4,6 +4,8 @@ import atexit
 import gc
 import sys
 
+lazy from talos_stacks.core.dynamic_providers import patch_program
+
 DEBUG_VARIABLE = "TALOS_STACKS_DEBUG"
 """Any non-empty value shows the frames of an internal error, and keeps the Pulumi SDK's stack traces and debug logs."""
 
@@ -28,12 +30,14 @@ def skip_httpx_command() -> None:
 
 
 def complete_pulumi_sdk() -> None:
-    """Define a name that the language host expects in the SDK, if this process is a Pulumi program.
+    """Make dynamic providers work, and define a name that the language host expects, if this is a Pulumi program.
 
     From Pulumi 3.279, the script that starts a program compares every exception with ``_ErrorAlreadyReported``. The
     pinned SDK lacks that class, so an AttributeError would replace the program's error. The script has imported the
     SDK before the program starts, and other processes must not pay for that import.
     """
+    if "pulumi.dynamic.dynamic" in sys.modules:
+        patch_program()
     settings = sys.modules.get("pulumi.runtime.settings")
     if settings and not hasattr(settings, "_ErrorAlreadyReported"):
         vars(settings)["_ErrorAlreadyReported"] = type("_ErrorAlreadyReported", (settings.RunError,), {})
