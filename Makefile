@@ -2,7 +2,6 @@
 .DEFAULT_GOAL := help
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
-PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 # Some CI runners set this. Without cached bytecode, each of the many processes would compile every module again.
@@ -12,7 +11,7 @@ unexport PYTHONDONTWRITEBYTECODE
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
-PREPARE_VENV = tools/prepare-venv $(VENV) $(PYTHON)
+PREPARE_VENV = tools/prepare-venv $(VENV) $(if $(PYTHON),"$(PYTHON)")
 PIP_INSTALL = $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
 # With this empty rule, the setup runs again if the environment's Python was removed or replaced.
@@ -31,18 +30,8 @@ $(BIN)/.locked: $(BIN)/.runtime requirements-dev.txt
 	@$(PIP_INSTALL) --require-hashes -r requirements-dev.txt
 	@touch $@
 
-# grpcio-tools has a lock of its own, so that `make test` needs no compiler.
-$(BIN)/.protoc: $(BIN)/.locked requirements-proto.txt
-	@$(PREPARE_VENV)
-	@echo "==> grpcio-tools, as locked in requirements-proto.txt; from Python 3.15, pip compiles it, which takes a quarter of an hour"
-	@$(PIP_INSTALL) --require-hashes -r requirements-proto.txt
-	@touch $@
-
 .PHONY: runtime
 runtime: $(BIN)/.runtime
-
-.PHONY: protoc
-protoc: $(BIN)/.protoc
 
 .PHONY: setup
 setup: $(BIN)/.locked ## create the locked Python environment in .venv
@@ -53,7 +42,6 @@ lock: setup ## update the lock files after a change to pyproject.toml
 	$(LOCK) pyproject.toml -o requirements.txt
 	$(LOCK) --extra dev --extra redfish pyproject.toml -o requirements-dev.txt
 	echo hatchling | $(LOCK) --constraint requirements-dev.txt - -o requirements-build.txt
-	echo 'grpcio-tools>=1.80,<1.81' | $(LOCK) --constraint requirements-dev.txt - -o requirements-proto.txt
 
 # One more worker than cores, because a whole stack often waits for its machines. More would only compete for CPU.
 WORKERS ?= 3
@@ -71,10 +59,10 @@ test: setup $(if $(TESTS),wheels) ## run the quick tests, or any others: make te
 	@echo "==> all tests passed; next: make lab"
 
 .PHONY: test-integration
-test-integration: setup protoc $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
+test-integration: setup $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
 	@$(PYTEST) $(JUNIT) $(or $(TESTS),--tier integration)
 
-SLOW_TOOLS = $(if $(TESTS),tools talhelper wheels,protoc $(TEST_TOOLS)) tested-kubernetes default-kubernetes
+SLOW_TOOLS = $(if $(TESTS),tools talhelper wheels,$(TEST_TOOLS)) tested-kubernetes default-kubernetes
 .PHONY: test-exhaustive
 test-exhaustive: setup $(SLOW_TOOLS) ## run all tests but the searches, or all tests of a path: make test-exhaustive [TESTS=tests/chaos REPORT=chaos]
 	@$(PYTEST) $(JUNIT) $(ALL_BUT_SEARCHES) $(if $(TESTS),--tier search $(TESTS))
@@ -84,7 +72,7 @@ test-search: setup $(SLOW_TOOLS) ## run the campaigns and kill sweeps, before a 
 	@$(PYTEST) $(JUNIT) --tier search $(TESTS)
 
 .PHONY: test-shard
-test-shard: setup protoc $(TEST_TOOLS) default-kubernetes ## run one fixed group of the files of test-exhaustive, by default the first: make test-shard SHARD=3
+test-shard: setup $(TEST_TOOLS) default-kubernetes ## run one fixed group of the files of test-exhaustive, by default the first: make test-shard SHARD=3
 	@$(PYTEST) --junit-xml out/$(or $(REPORT),$@)-$(or $(SHARD),1).xml $(ALL_BUT_SEARCHES) --group $(or $(SHARD),1)
 
 PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,fresh_clone plans saved_plans released_states rotate_ca cancellation))
@@ -101,7 +89,7 @@ durations: setup ## print the slowest test files of the JUnit reports in out/
 	@$(BIN)/python -m tests.slowest $(wildcard out/*.xml)
 
 .PHONY: mutations
-mutations: setup $(if $(TESTS),,protoc $(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/lifecycle/health]
+mutations: setup $(if $(TESTS),,$(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/lifecycle/health]
 	@$(BIN)/python -m tests.mutations --workers $(WORKERS) $(if $(MODULE),--module $(MODULE)) $(if $(TESTS),--tests $(TESTS)) \
 		$(if $(OPERATORS),--operators $(OPERATORS)) \
 		$(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(BUDGET),--budget $(BUDGET)) $(if $(filter yes,$(RESUME)),--resume)
@@ -127,8 +115,8 @@ format: setup ## format the code
 	$(BIN)/ruff check --fix .
 
 .PHONY: proto
-proto: protoc ## generate talos_stacks/clients/talos/gen from talos_stacks/clients/talos/proto
-	$(BIN)/python -m talos_stacks.clients.talos.proto
+proto: setup ## generate talos_stacks/clients/talos/gen from talos_stacks/clients/talos/proto; needs protoc
+	$(BIN)/python -m tools.protobuf
 
 TALOS_STACKS := $(BIN)/talos-stacks
 

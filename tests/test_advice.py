@@ -17,8 +17,6 @@ ADVICE = re.compile(
     r"|(?<!talos-stacks )\bpulumi (?:(?:up|preview) --(?!json)|login\b(?! s3)|config |refresh|state )"
     r"|\b(?:run|use|with) `pulumi "
 )
-EXEMPT = {"talos_stacks/clients/talos/proto/__main__.py"}
-"""A generator that only developers run."""
 ALLOWED = {
     "components/runtime/messages.py": "run `pulumi up` again",
     "talos_stacks/migration/sources/states.py": "`pulumi refresh` and `pulumi up`|`pulumi stack export",
@@ -32,7 +30,7 @@ STACK_FILES = ("Pulumi.*.yaml", "docs/examples/*/Pulumi.*.yaml")
 
 
 def test_messages_advise_only_talos_stacks() -> None:
-    texts = (text for text in source_strings() if text.file not in EXEMPT)
+    texts = source_strings()
     found = [str(text) for text in texts if ADVICE.search(re.sub(ALLOWED.get(text.file, ""), "", text.text))]
     assert found == []
 

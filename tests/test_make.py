@@ -43,7 +43,7 @@ def test_stack_name_is_quoted() -> None:
     [
         ("lab lab-shell lab-status lab-down", []),
         ("test", ["requirements-dev.txt"]),
-        ("test-integration", ["requirements-dev.txt", "requirements-proto.txt"]),
+        ("test-integration", ["requirements-dev.txt"]),
     ],
 )
 def test_targets_install_only_the_packages_that_they_need(targets, other_locks):
@@ -55,5 +55,4 @@ def test_targets_install_only_the_packages_that_they_need(targets, other_locks):
 
 def test_locks_agree_so_that_targets_can_run_in_any_order():
     pins = {file.name: set(re.findall(r"^\S+==\S+", file.read_text(), re.M)) for file in ROOT.glob("requirements*.txt")}
-    outside_development = set().union(*pins.values()) - pins["requirements-dev.txt"]
-    assert [pin.partition("==")[0] for pin in outside_development] == ["grpcio-tools"]
+    assert set().union(*pins.values()) == pins["requirements-dev.txt"]

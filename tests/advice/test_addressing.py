@@ -25,7 +25,6 @@ NOT_ADVICE = {
 RAW_OUTPUT = {
     "talos_stacks/engine/login.py": "The output of kubectl",
     "talos_stacks/core/console/terminal.py": "Data, which must stay as it is",
-    "talos_stacks/clients/talos/proto/__main__.py": "A generator for developers",
     "talos_stacks/engine/plugin/process.py": "The port of the plugin protocol",
     "talos_stacks/project/install_packages.py": "An error of pip",
     "talos_stacks/core/console/entrypoint.py": "Errors of the operating system, and internal ones",

@@ -1,19 +1,21 @@
 """The generated code is current, and its service names and field numbers match Talos."""
 
+import os
 from pathlib import Path
 
 import pytest
 
 from talos_stacks.clients.talos.gen import cluster_pb2, cosi_pb2, image_pb2, lifecycle_pb2, machine_pb2, storage_pb2
-from talos_stacks.clients.talos.proto.__main__ import GENERATED, generate
+from tools.protobuf import GENERATED, NO_PROTOC, find_protoc, generate
 
 pytestmark = pytest.mark.slow
 
 
-@pytest.mark.needs("grpcio-tools")
+@pytest.mark.needs("protoc")
 def test_generated_files_are_up_to_date(tmp_path: Path) -> None:
-    pytest.importorskip("grpc_tools", reason="`make test-integration` installs grpcio-tools")
-    generated = {file.name: file.read_bytes() for file in generate(tmp_path)}
+    if not (protoc := find_protoc()):
+        (pytest.fail if os.environ.get("CI") else pytest.skip)(NO_PROTOC)
+    generated = {file.name: file.read_bytes() for file in generate(protoc, tmp_path)}
     committed = {file.name: file.read_bytes() for file in GENERATED.iterdir() if file.suffix in {".py", ".pyi"}}
     del committed["__init__.py"]
     assert generated.keys() == committed.keys(), "run `make proto`"

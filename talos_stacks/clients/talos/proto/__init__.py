@@ -1,1 +1,0 @@
-"""The subset of the Talos API's protobuf definitions that this project uses, and the code generator for them."""
