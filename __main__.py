@@ -1,5 +1,10 @@
 """The Pulumi program: deploy the foundation, the cluster or both, as the stack file describes them."""
 
+import sys
+
+if sys.version_info < (3, 15):  # noqa: UP036 - `pulumi install` takes any Python, and an older one cannot parse the package
+    sys.exit("talos-stacks needs Python 3.15 or newer, but .venv has an older one; run `make setup`")
+
 import pulumi
 
 import talos_stacks

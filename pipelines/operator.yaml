@@ -42,11 +42,13 @@ spec:
               command: [bash, -ec]
               args:
                 - |
-                  make setup
+                  uv python install --no-bin 3.15 # the image's own Pythons are too old
+                  make setup PYTHON="$(uv python find --managed-python 3.15)"
                   .venv/bin/talos-stacks pulumi plugin install
                   : >requirements.txt # or the operator's `pulumi install` would fetch talos-stacks again
               env:
                 - &home { name: PULUMI_HOME, value: /share/pulumi }
+                - { name: UV_PYTHON_INSTALL_DIR, value: /share/python }
               volumeMounts: [{ name: share, mountPath: /share }]
               securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           containers:
@@ -59,3 +61,5 @@ spec:
                 # without hashes. With these variables, pip installs and builds nothing.
                 - { name: PIP_DRY_RUN, value: "true" }
                 - { name: PIP_ONLY_BINARY, value: ":all:" }
+                # That command also runs `python -m venv` again, which must not put an older Python into .venv.
+                - { name: PULUMI_PYTHON_CMD, value: /share/workspace/.venv/bin/python }

@@ -26,6 +26,10 @@ jobs:
           ref: refs/heads/main
           fetch-depth: 0 # all branches, including the pull request's
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        if: runner.environment == 'github-hosted' # a self-hosted runner brings its own
+        with:
+          python-version: "3.15"
       - run: make setup # in a step of its own, which has no secrets
       - run: exec pipelines/run request "$REQUEST" --all
         env:

@@ -5,6 +5,7 @@ import os
 import shutil
 import subprocess
 import sys
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -70,7 +71,23 @@ def test_github_jobs_with_secrets_restore_no_cache() -> None:
     assert len(with_secrets) == 6 and all("environment" in job for job in with_secrets)
     for step in (step for job in with_secrets for step in job["steps"]):
         assert not step.get("uses", "").startswith("actions/cache")
-        assert "setup-" not in step.get("uses", "") or step["with"]["cache"] is False
+        assert "setup-" not in step.get("uses", "") or (
+            step["uses"].startswith("actions/setup-python@") and "cache" not in step.get("with", {})
+        )
+
+
+@pytest.mark.parametrize("path", WORKFLOWS, ids=lambda path: f"{path.parent.name}/{path.name}")
+def test_github_jobs_get_the_required_python_before_their_first_command(path: Path) -> None:
+    required = (ROOT / ".python-version").read_text().strip()
+    default = required if path.parent.name == "workflows" else None  # a user's project has no such file
+    prepare = yaml.safe_load((ROOT / ".github/actions/prepare/action.yml").read_text())["runs"]["steps"][0]
+    for steps in (job["steps"] for job in yaml.safe_load(path.read_text())["jobs"].values() if "steps" in job):
+        step = next(
+            after for before, after in pairwise(steps) if before.get("uses", "").startswith("actions/checkout@")
+        )
+        step = prepare if step.get("uses") == "./.github/actions/prepare" else step
+        assert step["uses"].startswith("actions/setup-python@")
+        assert step.get("with", {}).get("python-version", default) == required
 
 
 def test_github_steps_that_run_pulumi_download_plugins_with_a_token() -> None:
@@ -106,14 +123,20 @@ def test_operator_installs_in_a_container_without_secrets_and_nothing_in_the_oth
     workspace = stack["spec"]["workspaceTemplate"]["spec"]
     (install,), (pulumi,) = (workspace["podTemplate"]["spec"][key] for key in ("initContainers", "containers"))
     assert install["image"] == workspace["image"] and "envFrom" not in install
-    assert install["args"][0].splitlines()[:2] == ["make setup", ".venv/bin/talos-stacks pulumi plugin install"]
-    assert install["env"] == [{"name": "PULUMI_HOME", "value": "/share/pulumi"}]
+    python, setup, plugins, _ = install["args"][0].splitlines()
+    assert python.startswith("uv python install ") and setup.startswith("make setup PYTHON=")
+    assert plugins == ".venv/bin/talos-stacks pulumi plugin install"
+    assert {variable["name"]: variable["value"] for variable in install["env"]} == {
+        "PULUMI_HOME": "/share/pulumi",
+        "UV_PYTHON_INSTALL_DIR": "/share/python",
+    }
     assert {variable["name"]: variable["value"] for variable in pulumi["env"]} == {
         "PULUMI_HOME": "/share/pulumi",
         "CI": "true",
         "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
         "PIP_DRY_RUN": "true",
         "PIP_ONLY_BINARY": ":all:",
+        "PULUMI_PYTHON_CMD": "/share/workspace/.venv/bin/python",
     }
 
 

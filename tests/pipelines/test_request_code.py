@@ -64,5 +64,5 @@ def test_github_jobs_with_secrets_check_out_and_run_no_request(name):
         if "run" in step:
             assert re.fullmatch(r'make setup|exec pipelines/run \w+( "\$\w+")? --all', step["run"])
         else:
-            assert step["uses"].startswith(("actions/checkout@", "actions/upload-artifact@"))
+            assert step["uses"].startswith(("actions/checkout@", "actions/setup-python@", "actions/upload-artifact@"))
             assert step["with"].get("ref") in (None, "refs/heads/main") and "repository" not in step["with"]

@@ -1,6 +1,6 @@
 # talos-stacks with Pulumi and its plugins, for CI: docker build -f tools/release/Dockerfile -t talos-stacks .
 # Mount a project at /project. `pulumi` and `talos-stacks` run there as an unprivileged user.
-FROM pulumi/pulumi-python-3.13:3.281.0
+FROM python:3.15-trixie
 
 # Bind-mount the checkout. Copying it would leave its secrets.yaml and keys in an image layer.
 RUN --mount=type=bind,target=/source,rw \
@@ -8,6 +8,11 @@ RUN --mount=type=bind,target=/source,rw \
  && /program/bin/pip install --no-cache-dir --require-hashes --only-binary :all: \
       --requirement /source/requirements.txt --requirement /source/requirements-build.txt \
  && /program/bin/pip install --no-cache-dir --no-deps --no-build-isolation /source
+
+# Pulumi publishes no image with Python 3.15. So talos-stacks downloads and verifies the release that it pins.
+RUN XDG_CACHE_HOME=/tmp/cache TALOS_STACKS_GO_FALLBACK=off /program/bin/talos-stacks pulumi version \
+ && mv /tmp/cache/talos-stacks/tools/released/pulumi-*/bin/pulumi* /usr/local/bin \
+ && rm -r /tmp/cache
 
 # Install the plugins that match the Python packages above, so that Pulumi downloads nothing at run time.
 # Each comes from its maker's release, and must match the checksum that the checkout pins, if it has one.

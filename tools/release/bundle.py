@@ -24,7 +24,8 @@ NAME = "talos-stacks-offline"
 def populate(root: Path, wheels: Path) -> Iterator[str]:
     """Copy the bundle's contents into a new directory. Yield a message for each missing item."""
     shutil.copytree(wheels, root / "wheels", ignore=shutil.ignore_patterns(".*"))
-    shutil.copy(Path(__file__).with_name("install"), root)
+    for script in ("release/install", "find-python"):
+        shutil.copy(Path(__file__).parents[1] / script, root)
     for tool in TOOLS:
         if program := find_tool(tool):
             _copy(program, root / "tools" / f"{tool.name}-{tool.version}" / tool.name)

@@ -31,7 +31,7 @@ SET_OPTIONS = [f"--set={key}={value}" for key, value in ANSWERS.items()]
 MANIFESTS = (
     "/v2/library/python/manifests/3.15-trixie",
     f"/v2/pulumi/pulumi/manifests/{PULUMI.version}-nonroot",
-    f"/v2/pulumi/pulumi-python-3.13/manifests/{PULUMI.version}",
+    "/v2/library/python/manifests/3.15-trixie",
 )
 OFFLINE = ["unshare", "--user", "--map-root-user", "--net", "env", "TALOS_STACKS_DOWNLOADS=off"]
 
