@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 lazy import venv
 
+from talos_stacks.core.files import replace_file
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.release import installed_release
 
@@ -46,6 +47,16 @@ def reads_running_installation(environment: Path) -> bool:
     return has_python and installation_of(environment) == running_installation()
 
 
+def has_packages_of_other_python(environment: Path) -> bool:
+    """Return whether pip has installed something into an environment that this version of Python would not find."""
+    return bool(_of_other_pythons(environment, "*.dist-info"))
+
+
+def _of_other_pythons(environment: Path, pattern: str) -> list[Path]:
+    paths = environment.glob(f"lib/python*/site-packages/{pattern}")
+    return [path for path in paths if path.parent != environment / _PACKAGES]
+
+
 def link_environment(folder: Path) -> None:
     """Create a .venv that reads the running installation, unless the project already has one."""
     environment = folder / ".venv"
@@ -60,17 +71,19 @@ def read_installation(environment: Path) -> None:
         environment.unlink()
     is_new = not environment.exists()
     try:
-        for outdated in (*environment.glob("bin/python*"), *environment.glob(f"lib/python*/site-packages/{_PTH}")):
+        for outdated in environment.glob("bin/python*"):
             outdated.unlink()
         venv.create(environment, symlinks=True)  # pip comes with Pulumi's SDK
         packages = str(installation / _PACKAGES)
         # Unlike a plain path, `addsitedir` also follows the .pth files of the installation.
         lines = f"#{json.dumps(str(installation))}\nimport site; site.addsitedir({packages!a})\n"
-        (environment / _PACKAGES / _PTH).write_text(lines, encoding="utf-8")
         for name in _COMMANDS:
             (environment / "bin" / name).unlink(missing_ok=True)
             if (installation / "bin" / name).exists():
                 (environment / "bin" / name).symlink_to(installation / "bin" / name)
+        replace_file(environment / _PACKAGES / _PTH, lines)  # last, so that an interrupted change is repeated
+        for file in _of_other_pythons(environment, _PTH):
+            file.unlink()
     except BaseException:
         if is_new:
             shutil.rmtree(environment, ignore_errors=True)

@@ -1,9 +1,9 @@
 """Make the project's .venv run the installed release.
 
 A .venv that reads an installation, as ``talos-stacks new`` creates it, is pointed to the running one. A link to an
-installation, which earlier releases created, becomes such a .venv. One that has its own talos-stacks is rebuilt from
-requirements.txt. A virtual environment cannot be moved, so the new one is built in .venvs/ and .venv becomes a link to
-it. The old one stays in use until the new one works.
+installation, which earlier releases created, becomes such a .venv. One that has its own talos-stacks, or packages for
+another Python, is rebuilt from requirements.txt. A virtual environment cannot be moved, so the new one is built in
+.venvs/ and .venv becomes a link to it. The old one stays in use until the new one works.
 """
 
 import os
@@ -19,7 +19,12 @@ from pathlib import Path
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.errors import CliError
 from talos_stacks.project import PACKAGE
-from talos_stacks.project.environment import installation_of, reads_running_installation, runs_in_virtualenv
+from talos_stacks.project.environment import (
+    has_packages_of_other_python,
+    installation_of,
+    reads_running_installation,
+    runs_in_virtualenv,
+)
 from talos_stacks.project.install_packages import HASHES, REQUIREMENTS, install
 from talos_stacks.project.managed_files import FileChange, staged
 from talos_stacks.project.requirements import files_to_install, package_of, release_pins
@@ -47,7 +52,7 @@ def plan_environment(
     if venv.is_symlink() and not target.is_relative_to(project) and runs_in_virtualenv():
         return EnvironmentAction.LINK
     if installation_of(target) and runs_in_virtualenv():
-        if requirements_change and _hides_pinned_packages(target):
+        if has_packages_of_other_python(target) or (requirements_change and _hides_pinned_packages(target)):
             return EnvironmentAction.REBUILD
         return EnvironmentAction.KEEP if reads_running_installation(target) else EnvironmentAction.LINK
     is_running = target == Path(sys.prefix).resolve()

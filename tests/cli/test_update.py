@@ -336,6 +336,14 @@ def test_own_venv_is_replaced_only_by_a_working_one(
         assert {*release_pins()} <= {*(project / ".venv/installed").read_text().splitlines()}
 
 
+@pytest.mark.parametrize(
+    ("version", "is_reported"), [("3.14.8", True), ("3.9", True), ("3.15", False), ("system", False)]
+)
+def test_older_python_in_the_users_version_file_is_reported(version, is_reported, project, update):
+    (project / ".python-version").write_text(f"{version}\n")
+    assert (".python-version selects Python" in update("--dry-run")[1]) is is_reported
+
+
 def test_diff_hides_credentials(project: Path, update: Update) -> None:
     text = "talos-stacks @ https://me:hunter2@example.net/old.whl\n--index-url https://example.net/hunter2/simple\n"
     (project / "requirements.txt").write_text(text)

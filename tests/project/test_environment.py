@@ -78,7 +78,7 @@ def test_interrupted_creation_leaves_no_half_environment(tmp_path, monkeypatch):
     def interrupt(*_, **__):
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(Path, "write_text", interrupt)
+    monkeypatch.setattr(module, "replace_file", interrupt)
     with pytest.raises(KeyboardInterrupt):
         link_environment(tmp_path)
     assert not (tmp_path / ".venv").exists()
@@ -104,3 +104,29 @@ def test_program_with_the_provider_on_its_path_is_a_project_by_its_stack_file(tm
     assert not is_project(tmp_path)
     (tmp_path / "Pulumi.lab.yaml").write_text("config:\n  talos-stacks:cluster: {}\n")
     assert is_project(tmp_path)
+
+
+def move_to_an_older_python(project):
+    packages_of(project).parent.rename(project / ".venv/lib/python3.14")
+
+
+def test_update_rebuilds_an_environment_with_packages_for_an_older_python(project):
+    move_to_an_older_python(project)
+    (packages_of(project) / "pulumi_random-4.0.dist-info").mkdir()
+    assert plan_environment(project, {}, requirements_change=False) is EnvironmentAction.REBUILD
+    restore_environment(project)  # any other command may have run first
+    assert plan_environment(project, {}, requirements_change=False) is EnvironmentAction.REBUILD
+
+
+def test_interrupted_move_to_this_python_is_repeated(project, monkeypatch):
+    def interrupt(*_, **__):
+        raise KeyboardInterrupt
+
+    move_to_an_older_python(project)
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(module.venv, "create", interrupt)
+        module.read_installation(project / ".venv")
+    assert plan_environment(project, {}, requirements_change=True) is EnvironmentAction.LINK
+    module.read_installation(project / ".venv")
+    assert plan_environment(project, {}, requirements_change=True) is EnvironmentAction.KEEP
+    assert not list(project.glob(".venv/lib/python3.14/site-packages/*"))

@@ -97,7 +97,7 @@ def plan_update(project: Path, extras: Collection[str] = ()) -> UpdatePlan:
     if conflicts:
         lock = converting = replace(lock, uses_built_in_patches=before.inherits)
         patches, impact = Changes(), assess(project, before, Sources(root, lock=lock), changed_built_ins)
-    notes = [*_version_notes(project, old_lock, lock), *managed.notes, *patches.notes]
+    notes = [*_version_notes(project, old_lock, lock), *_python_notes(project), *managed.notes, *patches.notes]
     files = _in_safe_order(project, [*managed.files, *patches.files], converting, lock)
     # A project without pins gets those of the release, so they can change although no requirements file does.
     is_other_release = old_lock is not None and old_lock.version != lock.version
@@ -178,6 +178,13 @@ def _version_notes(project: Path, old: ProjectLock | None, new: ProjectLock) -> 
             " because a release cannot use the labs of another"
         )
     return notes
+
+
+def _python_notes(project: Path) -> Iterator[str]:
+    """pyenv, uv and CI jobs take their Python from that file. It is the user's, who may have to install one first."""
+    selected = re.match(rb"\s*(\d+)\.(\d+)", read_file(project, ".python-version") or b"")
+    if selected and tuple(map(int, selected.groups())) < (3, 15):
+        yield f".python-version selects Python {selected[0].decode().strip()}; change it to 3.15 or newer"
 
 
 def _plan_patch_copies(project: Path, lock: ProjectLock | None) -> Changes:
