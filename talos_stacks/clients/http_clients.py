@@ -37,8 +37,8 @@ def node_client(transport: httpx.AsyncBaseTransport, **options: Any) -> httpx.As
 def provider_verification(*, insecure: bool) -> ssl.SSLContext | bool:
     """Return the ``verify`` option of httpx that accepts the same certificates as a Pulumi provider.
 
-    That means the system's CAs, because the bundle of httpx lacks private ones. It also means not the strict mode of
-    Python 3.13, which rejects a CA without a key usage extension, such as that of Proxmox VE.
+    That means the system's CAs, because the bundle of httpx lacks private ones. It also means not Python's
+    strict mode, which rejects a CA without a key usage extension, such as that of Proxmox VE.
 
     Clients share the context, so do not change it.
     """

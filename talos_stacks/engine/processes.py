@@ -115,9 +115,8 @@ def wait_until(condition: Callable[[], bool], within: float = 10.0) -> None:
 
 def may_have_children() -> bool:
     """Return False if this process has no child. To list the children, psutil reads every process of the machine."""
-    if sys.platform == "linux":  # macOS has `waitid` only from Python 3.13.
-        try:
-            os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
-        except ChildProcessError:
-            return False
+    try:
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+    except ChildProcessError:
+        return False
     return True

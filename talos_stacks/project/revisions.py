@@ -42,7 +42,8 @@ def extract(archive: tarfile.TarFile, folder: Path, prefix: str = "") -> str | N
     ``prefix`` is the project's subfolder in the archive, with a final slash.
 
     Return the name of the first member that points outside the folder, or None. Nothing is written outside it: links
-    are created last, so no write follows one. The extraction filters of tarfile need Python 3.11.4.
+    are created last, so no write follows one. tarfile's `data` filter would rewrite a link's target, and
+    overlook one that escapes through a later link.
     """
     # A link may point to any file in the repository, so all regular files are needed.
     members = [
@@ -63,8 +64,7 @@ def extract(archive: tarfile.TarFile, folder: Path, prefix: str = "") -> str | N
 
 def is_inside(path: Path, folder: Path) -> bool:
     """Return whether a path is in a folder once all links are followed."""
-    # Before Python 3.13, Path.resolve raises RuntimeError for a loop of links.
-    return Path(os.path.realpath(path)).is_relative_to(folder.resolve())
+    return path.resolve().is_relative_to(folder.resolve())
 
 
 def _is_project_input(name: str, prefix: str) -> bool:

@@ -71,7 +71,7 @@ def home(project: Path | None = None) -> Path:
     text = os.environ.get(HOME) or str((project or find_project()) / ".lab")
     try:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError):
-            Path(text).stat()  # From Python 3.14, neither `resolve` nor `exists` raises for a loop or a long name.
+            Path(text).stat()  # Neither `resolve` nor `exists` raises for a loop or a long name.
         folder = Path(text).resolve()
         ancestor = next(path for path in (folder, *folder.parents) if path.exists())
         reason = "" if ancestor.is_dir() else f"{ancestor} is a file"

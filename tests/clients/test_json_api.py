@@ -29,7 +29,7 @@ def test_cas_are_loaded_again_only_for_another_bundle(ca_file, monkeypatch):
 @pytest.mark.usefixtures("ca_file")
 def test_certificates_are_verified_without_strict_mode(monkeypatch):
     strict = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    strict.verify_flags |= ssl.VERIFY_X509_STRICT  # the default from Python 3.13 on
+    strict.verify_flags |= ssl.VERIFY_X509_STRICT  # as `create_default_context` does
     monkeypatch.setattr(ssl, "create_default_context", lambda: strict)
     context = provider_verification(insecure=False)
     assert context is strict and context.verify_mode == ssl.CERT_REQUIRED and context.check_hostname

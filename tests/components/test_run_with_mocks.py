@@ -41,7 +41,7 @@ def test_unit_test_of_the_guide_passes(project):
 
 
 def test_error_under_bare_mocks_names_the_helper(project):
-    loop = "import asyncio; asyncio.set_event_loop(asyncio.new_event_loop())\n"  # From Python 3.14, Pulumi needs this.
+    loop = "import asyncio; asyncio.set_event_loop(asyncio.new_event_loop())\n"  # Pulumi needs this.
     bare = loop + "import pulumi, unittest.mock\npulumi.runtime.set_mocks(unittest.mock.Mock())\n"
     error = python(project, "-c", bare + snippet("TopologyArgs(")).stderr
     assert "run the program with `talos_stacks.run_with_mocks`" in error

@@ -71,7 +71,7 @@ class VirtualClock:
             return job
 
         async def shutdown_executor(loop, timeout=None):
-            await real_shutdown(loop)  # From Python 3.12 on there is a timeout, which would pass at once.
+            await real_shutdown(loop)  # The timeout would pass at once.
 
         real_shutdown = asyncio.BaseEventLoop.shutdown_default_executor
         monkeypatch.setattr(selectors.DefaultSelector, "select", select)

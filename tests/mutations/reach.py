@@ -66,7 +66,7 @@ class _Recorder:
         include = [str(ROOT / module) for module in self._watched]
         self._coverage = coverage.Coverage(data_file=None, config_file=False, include=include)
         self._coverage.set_option("run:disable_warnings", ["no-data-collected"])
-        self._coverage.set_option("run:core", "ctrace")  # the default of Python 3.14 has no contexts
+        self._coverage.set_option("run:core", "ctrace")  # the default core has no contexts
         self._reports = {}
         self._running = None
 

@@ -206,9 +206,6 @@ class HttpServer:
 
     async def finish(self, timeout: float) -> None:
         """Shut down gracefully: stop listening, and finish in-flight requests for up to ``timeout`` real seconds."""
-        # Python 3.11 waits for open connections only if wait_closed() was called before close().
-        closed = [asyncio.ensure_future(server.wait_closed()) for server in self._servers]
-        await asyncio.sleep(0)
         quiet = 0
         while (quiet := 0 if _has_pending_connection(self._servers) else quiet + 1) < _ACCEPT_ITERATIONS:
             await asyncio.sleep(0)
@@ -217,7 +214,7 @@ class HttpServer:
             server.close()
         for writer in self._idle:
             writer.close()
-        if closed:
+        if closed := [asyncio.ensure_future(server.wait_closed()) for server in self._servers]:
             await asyncio.wait(closed, timeout=timeout)
         self.close()
 
