@@ -170,6 +170,19 @@ def test_compatible_cached_release_is_preferred_to_a_build(home: Path) -> None:
     assert ensure_tool(PULUMI) == on_path
 
 
+@pytest.mark.parametrize(("build_info", "queries"), [(f"path\t{PULUMI.package}", 1), ("a wrapper", 2)])
+def test_later_command_queries_only_the_version_of_a_wrapper_again(
+    home: Path, monkeypatch: pytest.MonkeyPatch, build_info: str, queries: int
+) -> None:
+    program = script(home / "bin" / "pulumi", f"echo >> {home}/calls; echo v3.280.1 # {build_info}")
+    for _ in range(2):
+        monkeypatch.setattr(tools, "_versions", {})
+        assert tools.version_of(PULUMI, program) == (3, 280, 1)
+    assert (home / "calls").read_text() == "\n" * queries
+    script(program, f"echo v3.281.0 # {build_info}")
+    assert tools.version_of(PULUMI, program) == (3, 281, 0)
+
+
 def test_version_is_queried_until_it_is_known_and_again_for_another_file(home: Path) -> None:
     program = script(home / "bin" / "pulumi", f"echo >> {home}/calls; [ -e {home}/works ] && echo v3.280.1")
     assert tools.version_of(PULUMI, program) is None

@@ -5,6 +5,7 @@ version on PATH, a release in the user's cache, an earlier build in that cache, 
 the pinned version, a new build.
 """
 
+import hashlib
 import mmap
 import os
 import re
@@ -16,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from talos_stacks.core.environment import user_cache
+from talos_stacks.core.files import replace_file
 from talos_stacks.engine.launcher import FEWER_COLLECTIONS, NO_UPDATE_CHECK, Launch
 from talos_stacks.engine.tools import sources
 from talos_stacks.engine.tools.build import BuildPlan, ToolError, build_program
@@ -236,10 +238,23 @@ def version_of(tool: Tool, program: Path) -> Version | None:
         status = program.stat()
     except OSError:
         return None
-    key = (tool.name, program, status.st_ino, status.st_size, status.st_mtime_ns)
-    if key not in _versions and (version := _query_version(tool, program)):
+    key = (tool.name, program, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
+    if key not in _versions and (version := _recall_or_query_version(tool, program, key)):
         _versions[key] = version
     return _versions.get(key)
+
+
+def _recall_or_query_version(tool: Tool, program: Path, key: object) -> Version | None:
+    """Note the version of the tool's own binary for later commands. A wrapper may start another one each time."""
+    note = cache_folder() / "versions" / hashlib.sha256(repr(key).encode()).hexdigest()
+    with suppress(OSError, ValueError):
+        major, minor, patch = map(int, note.read_bytes().split(b"."))
+        return major, minor, patch
+    version = _query_version(tool, program)
+    with suppress(OSError, ValueError):  # a read-only cache, or an empty program
+        if version and _search_binary(program, re.escape(f"path\t{tool.package}\n".encode())) is not None:
+            replace_file(note, format_version(version), sync=False)
+    return version
 
 
 def _query_version(tool: Tool, program: Path) -> Version | None:
@@ -253,7 +268,10 @@ def _query_version(tool: Tool, program: Path) -> Version | None:
 
 def _build_info_version(tool: Tool, program: Path) -> tuple[str, ...] | None:
     """Return the module version in a Go binary. A Pulumi from ``go install`` prints no version of its own."""
-    pattern = rb"(?:dep|mod)\t" + re.escape(tool.module.encode()) + rb"\tv(\d+)\.(\d+)\.(\d+)"
+    return _search_binary(program, rb"(?:dep|mod)\t" + re.escape(tool.module.encode()) + rb"\tv(\d+)\.(\d+)\.(\d+)")
+
+
+def _search_binary(program: Path, pattern: bytes) -> tuple[str, ...] | None:
     with program.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content:
         match = re.search(pattern, content)
         return tuple(part.decode() for part in match.groups()) if match else None

@@ -13,6 +13,7 @@ from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.internal_variables import LAB_PREFIX, RELAYS_MESSAGES
 from talos_stacks.engine.labs import ONLY_IN_LAB
 from talos_stacks.engine.launcher import forwarding, shell_code
+from talos_stacks.engine.tools import PULUMI, format_version, version_of
 from talos_stacks.engine.tools.shims import write_language_host, write_script
 from talos_stacks.project import find_project
 from talos_stacks.simulator.errors import LabError
@@ -126,10 +127,13 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
             )
     newer = " || ".join(join(["is_stale", str(source), str(run.project / source.name)]) for source in sources)
     refresh = join([*python, "-m", "talos_stacks.simulator.lab.project", run.stack])
+    # Commands remember only the version of a binary, so they ask this script each time.
+    version = version_of(PULUMI, pulumi)
+    answer = f'[ "$*" = version ] && echo v{format_version(version)} && exit' if version else ":"
     write_script(
         run.bin / "pulumi",
         [str(pulumi), "--cwd", str(run.project)],
-        before=f"{_IS_STALE}\nif {newer}; then {refresh} || exit; fi\n{_NOTE_CONFIG_CHANGE}",
+        before=f"{answer}\n{_IS_STALE}\nif {newer}; then {refresh} || exit; fi\n{_NOTE_CONFIG_CHANGE}",
     )
 
 
