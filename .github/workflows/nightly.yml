@@ -51,7 +51,7 @@ jobs:
           SHARD: ${{ matrix.shard }}
           TALOS_STACKS_DOWNLOADS: "off" # as in .ci/run, so that the cache has the programs
           WITHOUT_SHARED: "yes" # the schemas and recordings of other projects are not in this repository
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() }}
         with:
           name: test-results-${{ matrix.shard }}

@@ -79,7 +79,7 @@ jobs:
         run: |
           mkdir -p out/consoles
           sudo find "$MACHINES" -name '*.log' -exec install --mode 644 --target-directory out/consoles {} +
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() }}
         with:
           name: real-logs

@@ -31,7 +31,7 @@ jobs:
       - run: pipelines/run validate
         env:
           TARGET: origin/${{ github.base_ref }}
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: machine-configurations
           path: out/
@@ -52,7 +52,7 @@ jobs:
       - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with:
           python-version: "3.15"
-      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+      - uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           path: ~/.cache/talos-stacks
           key: talos-stacks-${{ runner.os }}-${{ hashFiles('requirements.txt', 'talos_stacks/engine/tools/*/go.sum', 'talos_stacks/simulator/tools/*/go.sum') }}
@@ -67,7 +67,7 @@ jobs:
           TALOS_STACKS_PINNED_PULUMI: "on" # whatever the runner has
           TALOS_STACKS_TRUST_PLATFORM: ${{ vars.TALOS_STACKS_TRUST_PLATFORM }}
           TARGET: origin/${{ github.base_ref }}
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: always()
         with:
           name: rehearsal-${{ matrix.stack }}
