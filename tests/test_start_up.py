@@ -17,12 +17,17 @@ SLOW |= {"pulumi_openstack", "pulumi_proxmoxve", "pulumiverse_scaleway", "pulumi
 RENDERING = {"cryptography", "jinja2", "pydantic", "yaml"}
 COMMAND = "from talos_stacks.cli.main import import_command; import_command({!r})"
 RUN = "from talos_stacks.cli.main import main; assert main({!r}) == 0"
+READ_SECRET = """from talos_stacks.topology.stackfile import placement, syntax
+root, _ = syntax.parse_root("", b"config: {talos-stacks:cluster: {}, talos-stacks:key: {secure: x}}")
+assert not placement.keys_outside_parts("", root, bool)"""
 ENTRY_POINTS = {
     "library": ("import talos_stacks", set()),
     "talos-stacks --version": (RUN.format(["--version"]), set()),
     "talos-stacks check": (RUN.format(["check", "--stack", "lab"]), RENDERING),
     "talos-stacks render": (RUN.format(["render", "--stack", "lab", "--node", "lab-worker-01"]), RENDERING),
-    "talos-stacks preview": ("import talos_stacks.cli.commands.preview.changes", RENDERING),
+    "talos-stacks preview": ("import talos_stacks.cli.commands.preview.changes", {"yaml"}),
+    "talos-stacks up": ("import talos_stacks.cli.commands.up.stack_update", {"yaml"}),
+    "a stack file with a secret": (READ_SECRET, {"yaml"}),
     "talos-stacks status, before it starts Pulumi": ("import talos_stacks.engine.status.exports", set()),
     "talos-stacks pulumi": ("import talos_stacks.engine.command", set()),
     "talos-stacks lab": ("import talos_stacks.simulator.commands", {*RENDERING, "grpclib"}),
@@ -30,7 +35,7 @@ ENTRY_POINTS = {
     "program": ("import talos_stacks.components.stack", {*RENDERING, "grpc", "grpclib", "pulumi", "pulumiverse_talos"}),
     "program on OpenStack": (
         "import talos_stacks.components.nodes.openstack.queries",
-        {*RENDERING, "grpc", "grpclib", "pulumi", "pulumi_openstack", "pulumiverse_talos"},
+        {"cryptography", "grpc", "grpclib", "pulumi", "pulumi_openstack", "pulumiverse_talos", "pydantic", "yaml"},
     ),
 }
 

@@ -15,8 +15,9 @@ from typing import Any
 import pulumi
 
 from talos_stacks.core import limits, tokens
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.findings import NOTHING, Finding, join_names
-from talos_stacks.lifecycle.health.installation import RECONFIGURE, may_reconfigure
+from talos_stacks.lifecycle.health.installation import may_reconfigure
 from talos_stacks.machinery import KeyPair
 from talos_stacks.machinery.pem import certificate_problem, key_problem
 from talos_stacks.machinery.pki import is_talos_kubernetes_ca

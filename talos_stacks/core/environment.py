@@ -8,6 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
+RECONFIGURE = "TALOS_STACKS_RECONFIGURE"
+"""The environment variable that names, separated by commas, the nodes that may get a config without verification."""
+
 
 @dataclass
 class Scoped[T]:

@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.preview import PreviewStep
-from talos_stacks.platforms.proxmox.vm_values import stored_machine
 from talos_stacks.state import StateIndex, StateResource
 from talos_stacks.state.erasures import (
     describe_foundation_data,
@@ -17,6 +16,7 @@ from talos_stacks.state.erasures import (
 from talos_stacks.state.machine_changes import describe_deleted_disks
 from talos_stacks.state.own_program import machine_owners
 from talos_stacks.state.report import ProgramReport
+lazy from talos_stacks.platforms.proxmox.vm_values import stored_machine
 lazy from talos_stacks.state.deployed import DeployedState
 
 _DELETING_OPS = frozenset({"delete", "replace", "delete-replaced", "create-replacement", "read-replacement"})

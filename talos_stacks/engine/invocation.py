@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-import psutil
+lazy import psutil
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.flags import (

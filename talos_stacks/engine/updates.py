@@ -24,8 +24,6 @@ from talos_stacks.engine.flags import flag_names
 from talos_stacks.engine.launcher import Launch, Runner
 from talos_stacks.engine.lock_holders import require_unlocked
 from talos_stacks.engine.passphrase import ask_for_passphrase
-from talos_stacks.engine.ports import port_access, port_forwards
-from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.preview import run_program
 from talos_stacks.engine.stack import PulumiStack, combined_output, prepare_launch
 from talos_stacks.engine.stack_file import StackFile
@@ -33,6 +31,8 @@ from talos_stacks.state import StateIndex
 from talos_stacks.state.own_program import machine_owners
 from talos_stacks.state.proxmox import HostOutage, mark, marked_vms, unmark
 from talos_stacks.topology.node_ranges import mapping
+lazy from talos_stacks.engine.ports import port_access, port_forwards
+lazy from talos_stacks.engine.ports.port_forwards import Purpose
 
 _RECENT_UPDATES = 100
 

@@ -10,14 +10,14 @@ from enum import Enum
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
-from talos_stacks.machinery.fields import MAPPINGS_BY_KIND
 from talos_stacks.machinery.releases.talos_features import (
     never_reboots_to_apply,
     registers_worker_taints,
     restarts_etcd_to_apply,
 )
 from talos_stacks.machinery.releases.versions import Contract
-from talos_stacks.machinery.structure import DOCUMENTS
+lazy from talos_stacks.machinery.fields import MAPPINGS_BY_KIND
+lazy from talos_stacks.machinery.structure import DOCUMENTS
 
 
 class Impact(Enum):

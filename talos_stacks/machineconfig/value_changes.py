@@ -8,8 +8,9 @@ from dataclasses import dataclass, field, replace
 from talos_stacks.core.internal_variables import REVERT_EDITS
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import join_names
-from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
-from talos_stacks.machineconfig.diff import (
+from talos_stacks.machineconfig.impact_table import Impact
+lazy from talos_stacks.machineconfig.config_images import kubernetes_images, with_kubernetes_images
+lazy from talos_stacks.machineconfig.diff import (
     Change,
     ComparableConfig,
     compare,
@@ -17,13 +18,12 @@ from talos_stacks.machineconfig.diff import (
     find_renames,
     format_change,
 )
-from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
-from talos_stacks.machineconfig.immutable_fields import parse_pair
-from talos_stacks.machineconfig.impact import Effect, effects, with_apply_mode
-from talos_stacks.machineconfig.impact_table import Impact
-from talos_stacks.machineconfig.paths import ConfigPath, Documents, without_indexes
-from talos_stacks.machineconfig.provenance.lookup import Cause
-from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.machineconfig.firewall import RULE_KIND, is_between
+lazy from talos_stacks.machineconfig.immutable_fields import parse_pair
+lazy from talos_stacks.machineconfig.impact import Effect, effects, with_apply_mode
+lazy from talos_stacks.machineconfig.paths import ConfigPath, Documents, without_indexes
+lazy from talos_stacks.machineconfig.provenance.lookup import Cause
+lazy from talos_stacks.topology import Node, Topology
 
 _HEADER_KEYS = ("apiVersion", "kind", "name")
 _PATH_DEPTH = 3

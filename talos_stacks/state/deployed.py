@@ -19,7 +19,13 @@ from talos_stacks.state.machine_secrets import DeployedSecrets, unfinished_rotat
 from talos_stacks.state.proxmox import HostOutage
 from talos_stacks.state.resource import BACK, KINDS, MACHINE
 from talos_stacks.state.scaleway import boot_images, machine_zones
-from talos_stacks.state.update_records import BegunUpdate, ChangedNodes, ChangeRecord, stored_releases
+from talos_stacks.state.update_records import (
+    BegunUpdate,
+    ChangedNodes,
+    ChangeRecord,
+    reset_memberships,
+    stored_releases,
+)
 from talos_stacks.topology import Node, Topology
 
 MIGRATED = "kubeadm"
@@ -301,7 +307,7 @@ class DeployedState:
             memberships=frozenset(memberships),
             replaced_nodes=left | rejoining,
             rejoining_nodes=rejoining,
-            reset_nodes=frozenset(name for name, item in memberships.items() if item.outputs.get("stage")),
+            reset_nodes=frozenset(reset_memberships(state)),
             machines=frozenset(cluster.machines),
             protected_machines=frozenset(name for name, machine in cluster.machines.items() if machine.is_protected),
             is_bootstrapped=is_recorded or any(item.type == tokens.BOOTSTRAP for item in state),

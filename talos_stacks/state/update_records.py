@@ -16,6 +16,7 @@ from typing import Any
 
 from talos_stacks.core import tokens
 from talos_stacks.state.index import StateIndex
+from talos_stacks.state.resource import StateResource
 
 WRITTEN_BY = "writtenBy"
 """The output with the version. It is no secret, so it can be read without the stack's key."""
@@ -188,6 +189,11 @@ def has_unfinished_update(state: StateIndex) -> bool:
         return True
     # Pulumi deletes resources after the program has ended.
     return any(name in state.recorded(tokens.MEMBERSHIP) for name in begun["leaving"])
+
+
+def reset_memberships(state: StateIndex) -> dict[str, StateResource]:
+    """Return the Memberships of the nodes that a refresh found reset or reverted to kubeadm."""
+    return {name: item for name, item in state.cluster.recorded(tokens.MEMBERSHIP).items() if item.outputs.get("stage")}
 
 
 def needs_refresh(state: StateIndex) -> bool:

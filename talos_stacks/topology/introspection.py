@@ -18,10 +18,9 @@ from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import OneOrMany
 from talos_stacks.topology.unknown_values import OutputKind
+lazy from talos_stacks.topology.stackfile.layers import EXTENDS
 
 ANY_NAME, ANY_INDEX = "NAME", "[]"
-EXTENDS = "extends"
-"""The cluster's key for its shared files. It is in no model, because the files are merged before validation."""
 
 
 class UnknownPlatform(Platform):

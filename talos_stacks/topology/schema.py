@@ -15,12 +15,13 @@ from typing import Any
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
 from talos_stacks.core.trees import walk
-from talos_stacks.topology.introspection import EXTENDS, topology_model
+from talos_stacks.topology.introspection import topology_model
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.node_ranges import MAX_COUNT, RANGE_KEYS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.role import ROLES
+from talos_stacks.topology.stackfile.layers import EXTENDS
 
 Schema = dict[str, Any]
 

@@ -16,8 +16,8 @@ from talos_stacks.components.update import observe
 from talos_stacks.cli.main import main
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core import tokens
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.core.internal_variables import CHECK_DELETION
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
 from talos_stacks.lifecycle.snapshots.total_loss import find_missing_machines
 from talos_stacks.state import StateIndex

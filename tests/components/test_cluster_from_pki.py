@@ -19,8 +19,8 @@ from talos_stacks.components.update.unfinished_update import StoredUpdate
 from talos_stacks import Cluster, ClusterArgs, MachineSecrets, MachineSecretsArgs
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.core import tokens
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.machinery import generate_secrets, read_secrets_yaml
 from talos_stacks.machinery.secrets import encode_pem, to_properties, write_secrets_yaml
 from talos_stacks.migration.kubeadm.pki import import_pki, pack

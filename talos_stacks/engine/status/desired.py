@@ -11,6 +11,7 @@ from talos_stacks.clients.kubernetes import Node as KubernetesNode
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.errors import CredentialsError
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import backend, stack_state
 from talos_stacks.engine.cluster import running_configs
@@ -21,7 +22,6 @@ from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare_
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.health.cluster import NodeReport
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.node.config_trial import trial_end
 from talos_stacks.lifecycle.updates.drift import NodeComparison
 from talos_stacks.lifecycle.updates.pending import PendingChanges

@@ -8,10 +8,10 @@ from pathlib import Path
 
 from talos_stacks.clients.talos import Credentials
 from talos_stacks.core import tokens
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import in_maintenance
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.health.polling import NO_RETRY, NODE_PROBE
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node_removal.spec import has_lost_machine

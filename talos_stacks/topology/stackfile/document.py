@@ -11,9 +11,8 @@ from typing import Any, Self
 from talos_stacks.findings import Finding, Location, Path
 from talos_stacks.machinery.yaml.editing import propose_texts
 from talos_stacks.machinery.yaml.load import load
-from talos_stacks.topology.introspection import EXTENDS
 from talos_stacks.topology.node_ranges import mapping
-from talos_stacks.topology.stackfile.layers import FileReader, Layer, has_extends, merge_cluster
+from talos_stacks.topology.stackfile.layers import EXTENDS, FileReader, Layer, has_extends, merge_cluster
 from talos_stacks.topology.stackfile.syntax import (
     Reader,
     StackFileError,

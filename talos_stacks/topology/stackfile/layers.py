@@ -12,8 +12,6 @@ from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.machinery.yaml.resolve import MAX_NODES
 from talos_stacks.project import PROJECT
 from talos_stacks.project.shared_files import MAX_BYTES, SharedFileError, normalize_name
-from talos_stacks.topology.introspection import EXTENDS, KeyTree
-from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.syntax import (
     KEYS,
@@ -25,7 +23,11 @@ from talos_stacks.topology.stackfile.syntax import (
     is_encrypted,
     yaml_errors,
 )
+lazy from talos_stacks.topology.introspection import KeyTree
+lazy from talos_stacks.topology.loader import cluster_keys
 
+EXTENDS = "extends"
+"""The cluster's key for its shared files. It is in no model, because the files are merged before validation."""
 _MAX_FILES = 32
 _MAX_LEVELS = 8
 _FORM_HINT = f"a shared file has only the keys below {PROJECT}:cluster, such as versions, without indentation"

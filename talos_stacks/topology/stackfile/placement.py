@@ -11,11 +11,12 @@ from talos_stacks.findings import NOTHING, Finding, Location, Path, plural
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.project import PROJECT
-from talos_stacks.topology.hints import CONFIG, WRONG_DEPTH, describe_section, find_misplaced, wrong_depth
-from talos_stacks.topology.introspection import EXTENDS, KeyTree, key_tree
-from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.node_ranges import mapping
+from talos_stacks.topology.stackfile.layers import EXTENDS
 from talos_stacks.topology.stackfile.syntax import KEYS, PARTS, Reader, short_key
+lazy from talos_stacks.topology.hints import CONFIG, WRONG_DEPTH, describe_section, find_misplaced, wrong_depth
+lazy from talos_stacks.topology.introspection import KeyTree, key_tree
+lazy from talos_stacks.topology.loader import cluster_keys
 lazy from talos_stacks.topology.platforms.scaleway.foundation import FoundationRoot
 
 _KEY = re.compile(r" *(?:- +)*[\w\"'][^#]*?:(?: |$)| *- ")
@@ -72,7 +73,7 @@ def _nested_error(parent: Entry, child: Entry, parts: Mapping[str, Any]) -> Find
     key = str(child.path[-1])
     if key in (f"{PROJECT}:{part}" for part in PARTS):
         return wrong_depth((key,), [CONFIG], "indent it less")
-    homes = _homes(key, Reader().value(child), parts) if parent.get("secure") else []
+    homes = _homes(key, Reader().value(child), parts) if key != "secure" and parent.get("secure") else []
     return wrong_depth((key,), homes, "move it there") if homes else None
 
 

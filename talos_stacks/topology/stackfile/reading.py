@@ -16,11 +16,11 @@ from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.project import PROJECT, ignored_stack_files, stack_names
 from talos_stacks.project.own_code import reads_config_key
 from talos_stacks.project.shared_files import read_shared_file
-from talos_stacks.topology.loader import cluster_keys
 from talos_stacks.topology.stackfile import syntax
 from talos_stacks.topology.stackfile.layers import Layer, MergedCluster, ValueOrigins, has_extends, merge_cluster
 from talos_stacks.topology.stackfile.placement import keys_outside_parts, misindented_key
 from talos_stacks.topology.stackfile.syntax import PARTS, InvalidKeysError, Reader, StackFileError
+lazy from talos_stacks.topology.loader import cluster_keys
 
 _PROJECT_FILE = "Pulumi.yaml"
 _DECLARATION = frozenset(("type", "description", "secret", "items"))

@@ -7,10 +7,10 @@ from unittest.mock import Mock
 
 import pytest
 
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.engine.lock_holders import current_holders
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_lock import hold_stack_lock
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.content import Member
 from tests.cli.answers import assert_declined

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.lifecycle.inspection import recorded_machines
 from talos_stacks.lifecycle.snapshots import bolt
 from tests.cli.etcd_restore.project import IDENTITY, RESTORED, checkpoints, secrets

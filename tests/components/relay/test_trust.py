@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 import pytest
 from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
 
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.state import StateResource
 from talos_stacks.state.deployed import AppliedConfig, DeployedState

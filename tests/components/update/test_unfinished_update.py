@@ -19,8 +19,8 @@ from talos_stacks.components.update.unfinished_update import (
 from talos_stacks.clients.kubernetes.controllers import Pending
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.core import tokens
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.core.internal_variables import OPEN_PORTS
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.lifecycle.manifests import unverified
 from talos_stacks.lifecycle.node.annotations import CORDON, UNVERIFIED
 from talos_stacks.lifecycle.rollout import outcome

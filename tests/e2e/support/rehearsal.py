@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.simulator import control
 from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.lab.exec import wrap_command

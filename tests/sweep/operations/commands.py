@@ -7,7 +7,7 @@ from dataclasses import replace
 from unittest.mock import patch
 
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.lifecycle.node.annotations import CORDON
 from talos_stacks.lifecycle.node.leftover_cordons import Occasion, remove_leftover_cordons
 from tests.cli.etcd_restore.project import enter_project

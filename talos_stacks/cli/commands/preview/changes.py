@@ -12,7 +12,6 @@ from talos_stacks.core.console.terminal import print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine import preview, saved_plans, update_preview
 from talos_stacks.engine.backend import pulumi_executable
-from talos_stacks.engine.configs.rendered_configs import stack_file_origin
 from talos_stacks.engine.erasures import find_erasures
 from talos_stacks.engine.flags import RUN_PROGRAM, flag_names
 from talos_stacks.engine.passphrase import ask_for_passphrase
@@ -22,17 +21,18 @@ from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_state import StackState
 from talos_stacks.lifecycle.rollout.plan import StepKind
-from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange, merge_value_changes
 from talos_stacks.state import StateIndex, urn_type
 from talos_stacks.state.differences import ChangedValue, ConfigChange, Differences
 from talos_stacks.state.own_program import has_stored_topology, lacks_cluster
 from talos_stacks.state.update_records import has_unfinished_update
-from talos_stacks.topology import Topology, TopologyError, load
 lazy from talos_stacks.cli.commands.preview import node_queries
 lazy from talos_stacks.cli.commands.preview.node_queries import compare_with_state, compare_without_state
 lazy from talos_stacks.engine.cluster.node_ports import has_closed_ports, reaching_nodes
 lazy from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes
+lazy from talos_stacks.engine.configs.rendered_configs import stack_file_origin
+lazy from talos_stacks.machineconfig.impact_table import Impact
+lazy from talos_stacks.topology import Topology, TopologyError, load
 
 
 def run_preview(stack: StackFile, *options: str, environment: Mapping[str, str] | None = None) -> PulumiPreview:

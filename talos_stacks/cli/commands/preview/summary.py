@@ -13,7 +13,7 @@ from talos_stacks.state.differences import ClusterDifference, ConfigChange
 from talos_stacks.state.machine_changes import MachineChange, reboot_causes
 from talos_stacks.state.proxmox import VmMigration
 from talos_stacks.state.report import FoundWork, ProgramReport
-from talos_stacks.topology.platforms import PLATFORMS
+lazy from talos_stacks.topology.platforms import PLATFORMS
 
 _STEP_KINDS = {
     ("Membership", "update"): (StepKind.MOVE,),
@@ -81,11 +81,13 @@ def _selected_steps(digest: PulumiPreview, cluster: ClusterDifference) -> set[tu
 
 
 def _machine_changes(digest: PulumiPreview, cluster: ClusterDifference) -> dict[str, bool]:
-    causes = PLATFORMS[cluster.platform].reboots
     updates = (
         step for step in digest.steps if step.is_machine_update and step.name not in digest.report.machine_updates
     )
-    return {step.name: bool(reboot_causes(step.old_inputs, step.new, causes, step.old)) for step in updates}
+    return {
+        step.name: bool(reboot_causes(step.old_inputs, step.new, PLATFORMS[cluster.platform].reboots, step.old))
+        for step in updates
+    }
 
 
 def _missed_machine_changes(digest: PulumiPreview, cluster: ClusterDifference) -> dict[str, bool]:

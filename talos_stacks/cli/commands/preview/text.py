@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from talos_stacks.cli.commands.preview.json_format import APPLIES_MANIFESTS
 from talos_stacks.cli.commands.preview.summary import Preview, VersionChange
 from talos_stacks.cli.output.reports import POOL, describe_kind, format_batches, leading_erasures
 from talos_stacks.core.console.terminal import colorize, printable
@@ -12,8 +11,6 @@ from talos_stacks.engine.preview import PreviewStep
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.order import Batch
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, StepKind, describe_choices
-from talos_stacks.machineconfig.impact import IMAGES
-from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import (
     ValueChange,
     format_nodes,
@@ -21,7 +18,10 @@ from talos_stacks.machineconfig.value_changes import (
     join_document_changes,
 )
 from talos_stacks.state.machine_changes import describe_change
+lazy from talos_stacks.cli.commands.preview.json_format import APPLIES_MANIFESTS
 lazy from talos_stacks.clients.talos.errors import NO_ENDPOINT
+lazy from talos_stacks.machineconfig.impact import IMAGES
+lazy from talos_stacks.machineconfig.impact_table import Impact
 
 DETAIL = "  "
 """Starts a row that belongs to the row above it."""

@@ -6,19 +6,25 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 
-from talos_stacks.cli.commands.preview.changes import run_preview
 from talos_stacks.cli.commands.up.planning import PlannedUpdate
-from talos_stacks.cli.output.html_report import format_seconds
 from talos_stacks.core.console.terminal import colorize, print_result
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.backend import History
-from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.engine.stack_state import with_program_topology
-from talos_stacks.engine.workspace.stack_order import PREVIEWS_AT_ONCE, ProjectStack, StackOrder, Unreadable, read_each
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.rollout.order import Deadline
+lazy from talos_stacks.cli.commands.preview.changes import run_preview
+lazy from talos_stacks.cli.output.html_report import format_seconds
+lazy from talos_stacks.engine.cluster.node_ports import reaching_nodes
 lazy from talos_stacks.engine.status.cluster_problems import find_problems
+lazy from talos_stacks.engine.workspace.stack_order import (
+    PREVIEWS_AT_ONCE,
+    ProjectStack,
+    StackOrder,
+    Unreadable,
+    read_each,
+)
 
 
 @dataclass(frozen=True)

@@ -17,6 +17,7 @@ from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up.preparation import follow_new_name, open_stack
 from talos_stacks.core import tokens
 from talos_stacks.core.console.terminal import print_result
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import (
     CONFIRMED_DRIFT,
@@ -27,8 +28,6 @@ from talos_stacks.core.internal_variables import (
 )
 from talos_stacks.engine import backend
 from talos_stacks.engine.backend import pulumi_stack
-from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes
-from talos_stacks.engine.credentials import store_credentials
 from talos_stacks.engine.erasures import Erasure, confirmed_keys, descriptions_of, find_erasures
 from talos_stacks.engine.invocation import named_for_replacement, tolerating_deletion
 from talos_stacks.engine.preview import PulumiPreview
@@ -37,11 +36,16 @@ from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.engine.stack_state import StackState
 from talos_stacks.engine.updates import reaching_nodes_before_update, reaching_reset_nodes, revoke_unused_consent
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.health.installation import RECONFIGURE
 from talos_stacks.state import StateIndex, StateResource
-from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.update_records import has_unfinished_update, needs_nodes_for_preview, needs_refresh
+from talos_stacks.state.update_records import (
+    has_unfinished_update,
+    needs_nodes_for_preview,
+    needs_refresh,
+    reset_memberships,
+)
 lazy from talos_stacks.engine.cluster.outages import stack_loss_lines
+lazy from talos_stacks.engine.cluster.unfinished import wait_for_unfinished_nodes
+lazy from talos_stacks.engine.credentials import store_credentials
 
 _FRESH_MINUTES = 10
 """How long a preview is trusted for what no file shows: the platform, the nodes and a foundation's outputs."""
@@ -270,8 +274,7 @@ def plan_update(request: UpdateRequest, state: StateIndex | None = None) -> Plan
 
 def _has_reset_control_plane(state: StateIndex) -> bool:
     """`etcd restore` configures such a node without Pulumi. Unless a refresh sees that, the update stops."""
-    deployed = DeployedState.of(state)
-    return any(deployed.member_roles[name] == "controlplane" for name in deployed.reset_nodes)
+    return any(item.input("machineType") == "controlplane" for item in reset_memberships(state).values())
 
 
 def _preview(plan: PlannedUpdate, state: StateIndex) -> PlannedUpdate:

@@ -1,31 +1,32 @@
 """Get a stack ready for an update: create it, recover it from an update that was killed, and follow its new name."""
 
-import asyncio
 import sys
 from contextlib import suppress
+lazy import asyncio
 
-from talos_stacks.clients.talos import address_map
-from talos_stacks.clients.talos.tls import demands_certificate
 from talos_stacks.core import tokens
 from talos_stacks.core.console import terminal_clock
 from talos_stacks.core.console.terminal import print_question, print_result
 from talos_stacks.core.errors import CliError, PulumiError
-from talos_stacks.engine import backend, labs, recovery
+from talos_stacks.engine import backend, labs
 from talos_stacks.engine.backend import explain_error, pulumi_stack
-from talos_stacks.engine.cluster.context import load_topology
 from talos_stacks.engine.lock_holders import current_holders, require_dead_holders
 from talos_stacks.engine.passphrase import PASSPHRASE, ask_for_passphrase, has_passphrase
-from talos_stacks.engine.pending_operations import can_leave_orphan, confirm_recovery, pending_operations
-from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
 from talos_stacks.engine.stack import NO_STACK, PulumiStack, is_cloud
 from talos_stacks.engine.stack_file import StackFile, has_encrypted_values
-from talos_stacks.engine.workspace.checks import valid_topologies
 from talos_stacks.findings import join_names
-from talos_stacks.lifecycle.node.task_inputs import talos_servers
 from talos_stacks.project import StackRef
 from talos_stacks.state import StateIndex
 from talos_stacks.state.leftovers import Leftovers
-from talos_stacks.topology import Topology
+lazy from talos_stacks.clients.talos import address_map
+lazy from talos_stacks.clients.talos.tls import demands_certificate
+lazy from talos_stacks.engine import recovery
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.pending_operations import can_leave_orphan, confirm_recovery, pending_operations
+lazy from talos_stacks.engine.ports.port_access import close_leftover_ports, closing_ports_if_locked
+lazy from talos_stacks.engine.workspace.checks import valid_topologies
+lazy from talos_stacks.lifecycle.node.task_inputs import talos_servers
+lazy from talos_stacks.topology import Topology
 
 
 def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> StateIndex:
@@ -35,9 +36,9 @@ def open_stack(stack: StackFile, *, yes: bool, may_create: bool = True) -> State
 
 def prepare(stack: StackFile, target: PulumiStack, *, yes: bool, may_create: bool = True) -> StateIndex:
     """Return the state of a stack that exists and that no update holds. Raises CliError and PulumiError."""
-    holders = current_holders(target)
-    with closing_ports_if_locked(target):
-        require_dead_holders(target, holders, force=False)
+    if holders := current_holders(target):
+        with closing_ports_if_locked(target):
+            require_dead_holders(target, holders, force=False)
     ask_for_passphrase(stack.name, stack.folder)
     try:
         deployment = None if holders else target.deployment()

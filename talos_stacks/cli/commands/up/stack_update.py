@@ -9,7 +9,6 @@ import sys
 import time
 from collections.abc import Callable, Mapping
 
-from talos_stacks.cli.commands.preview.all_stacks import merged_lines
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.up import summary
 from talos_stacks.cli.commands.up.options import exit_code
@@ -25,7 +24,6 @@ from talos_stacks.cli.commands.up.planning import (
 )
 from talos_stacks.cli.commands.up.preparation import ask, recover_dead_update
 from talos_stacks.cli.commands.up.summary import fence_lines
-from talos_stacks.cli.output.pulumi_run import new_log, run_update
 from talos_stacks.cli.output.reports import format_erasures, leading_erasures
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.terminal import colorize, print_lines, print_result
@@ -33,21 +31,23 @@ from talos_stacks.core.environment import qualify
 from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.engine import backend
 from talos_stacks.engine.backend import LOCKED, History, pulumi_stack
-from talos_stacks.engine.cluster.context import load_topology
-from talos_stacks.engine.cluster.node_ports import can_reach_nodes
-from talos_stacks.engine.cluster.unfinished import find_open_records
 from talos_stacks.engine.erasures import descriptions_of, find_erasures
 from talos_stacks.engine.flags import flag_values, without_flag
 from talos_stacks.engine.lock_holders import blocking_holders, require_dead_holders
-from talos_stacks.engine.ports.port_access import closing_ports_if_locked
 from talos_stacks.engine.preview import PulumiPreview
 from talos_stacks.engine.stack_file import StackFile
 from talos_stacks.engine.stack_state import StackState, with_program_topology
 from talos_stacks.engine.updates import give_up, prepare_update
-from talos_stacks.lifecycle.health.unmet import Unknown
-from talos_stacks.lifecycle.node.open_records import combine_per_node
 from talos_stacks.state import StateIndex
 from talos_stacks.state.report import OpenRecord
+lazy from talos_stacks.cli.commands.preview.all_stacks import merged_lines
+lazy from talos_stacks.cli.output.pulumi_run import new_log, run_update
+lazy from talos_stacks.engine.cluster.context import load_topology
+lazy from talos_stacks.engine.cluster.node_ports import can_reach_nodes
+lazy from talos_stacks.engine.cluster.unfinished import find_open_records
+lazy from talos_stacks.engine.ports.port_access import closing_ports_if_locked
+lazy from talos_stacks.lifecycle.health.unmet import Unknown
+lazy from talos_stacks.lifecycle.node.open_records import combine_per_node
 
 
 def show_plan(plan: PlannedUpdate) -> None:

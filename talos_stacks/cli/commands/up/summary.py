@@ -5,9 +5,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from talos_stacks.cli.commands.up.options import TIME_LIMIT_REACHED, exit_code
-from talos_stacks.cli.output.html_report import format_seconds
-from talos_stacks.cli.output.progress.rows import CLUSTER
-from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core.console.entrypoint import INTERRUPTED
 from talos_stacks.core.console.hints import address_command
 from talos_stacks.core.console.terminal import colorize, keep_whole, printable, wrap
@@ -20,6 +17,9 @@ from talos_stacks.findings import join_names
 from talos_stacks.project import find_project
 from talos_stacks.state import StateIndex
 from talos_stacks.state.proxmox import HostOutage
+lazy from talos_stacks.cli.output.html_report import format_seconds
+lazy from talos_stacks.cli.output.progress.rows import CLUSTER
+lazy from talos_stacks.cli.output.pulumi_run import UpdateResult
 
 _TITLE_WIDTH = 14
 _OUTCOMES = {0: "succeeded", INTERRUPTED: "was interrupted", TIME_LIMIT_REACHED: "stopped at its time limit"}
