@@ -11,14 +11,15 @@ import re
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import cache
 from typing import IO, Any, cast
 lazy import base64
 lazy import html
 lazy import json
 lazy from urllib.parse import quote, quote_plus
 
-from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN, CREDENTIAL_WORD
 from talos_stacks.core.trees import walk
+lazy from talos_stacks.core.secrets.formats import BOOTSTRAP_TOKEN, CREDENTIAL_WORD
 
 MASK = "[secret]"
 """What replaces a secret. Pulumi uses the same text."""
@@ -27,13 +28,6 @@ MIN_LENGTH = 8
 MIN_LENGTH_IN_NAME = 4
 """A shorter secret counts only as a whole map key or name, and not as a part of one."""
 
-_CREDENTIAL_NAME = re.compile(rf"(?:{CREDENTIAL_WORD})$", re.IGNORECASE)
-_CREDENTIAL_PATTERNS = (
-    re.compile(rf"(?:{CREDENTIAL_WORD})[\"']?[ \t]*[:=][ \t]*[\"']?([^\s\"',]+)", re.IGNORECASE),
-    re.compile(r"^[^\s!]+![^\s=]+=(\S+)$"),
-    re.compile(rf"^{BOOTSTRAP_TOKEN.pattern}$"),
-)
-"""The credential in a line of YAML, JSON or variables, in a Proxmox VE API token, and in a bootstrap token."""
 _WORD = r"(?:[a-z]{1,14}(?:[A-Z][a-z]{2,13})*|[A-Z]{1,14}|k8s)"
 _KEY_NAME = re.compile(rf"(?<![\w.-])(?:key|topologyKey)[\"']?:[ \t]*[\"']?\.?{_WORD}(?:[./_-]{_WORD})*(?![^\s\"',}}])")
 """Plain words after ``key:``. In a manifest, they name a label or an entry of a Secret, and are no credential."""
@@ -78,7 +72,7 @@ def add_secrets(values: Iterable[str]) -> None:
 def add_credentials(tree: Any) -> None:
     """Mask the strings in nested dicts and lists whose keys name a credential, such as ``clientKey``."""
     for path, value in walk(tree):
-        if isinstance(value, str) and path and _CREDENTIAL_NAME.search(str(path[-1])):
+        if isinstance(value, str) and path and re.search(rf"(?:{CREDENTIAL_WORD})$", str(path[-1]), re.IGNORECASE):
             add_secrets([value])
 
 
@@ -179,6 +173,16 @@ def unmasked(stream: IO[str]) -> IO[str]:
     return stream.unmasked if isinstance(stream, _MaskedStream) else stream
 
 
+@cache
+def _credential_patterns() -> tuple[re.Pattern[str], ...]:
+    """Find the credential in a line of YAML, JSON or variables, in a Proxmox VE API token, and in a bootstrap token."""
+    return (
+        re.compile(rf"(?:{CREDENTIAL_WORD})[\"']?[ \t]*[:=][ \t]*[\"']?([^\s\"',]+)", re.IGNORECASE),
+        re.compile(r"^[^\s!]+![^\s=]+=(\S+)$"),
+        re.compile(rf"^{BOOTSTRAP_TOKEN.pattern}$"),
+    )
+
+
 def _parts(value: str) -> set[str]:
     """Return a secret, the text that it encodes in base64, and the lines and credentials in both."""
     texts = [value]
@@ -192,7 +196,9 @@ def _parts(value: str) -> set[str]:
                 parts.add(line)
             if not line.startswith("#"):  # an age identity names its public key in a comment
                 rest = _KEY_NAME.sub("", line)
-                parts.update(match.groups()[-1] for pattern in _CREDENTIAL_PATTERNS for match in pattern.finditer(rest))
+                parts.update(
+                    match.groups()[-1] for pattern in _credential_patterns() for match in pattern.finditer(rest)
+                )
     return {part for part in parts if len(part) >= MIN_LENGTH and part != _OWN_NAME}
 
 
