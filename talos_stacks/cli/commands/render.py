@@ -1,29 +1,25 @@
 """`talos-stacks render`: write each node's patches and machine config to a directory."""
 
-import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from typing import Any
 lazy import json
-lazy import signal
-lazy from concurrent.futures import ProcessPoolExecutor
-lazy from multiprocessing import get_context
 
 import click
 
 from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stacks
 from talos_stacks.core.trees import once_per_object
-lazy from talos_stacks.core.console import terminal_clock
 lazy from talos_stacks.core.console.terminal import print_json, print_result, warn
 lazy from talos_stacks.core.errors import CliError
+lazy from talos_stacks.core.forks import forked
 lazy from talos_stacks.engine import stack_state
 lazy from talos_stacks.engine.configs import render_folders
 lazy from talos_stacks.engine.configs.compare import rendered_side
-lazy from talos_stacks.engine.configs.render_folders import Rendering
+lazy from talos_stacks.engine.configs.render_folders import Rendering, Staging
 lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 lazy from talos_stacks.engine.stack_file import StackFile
 lazy from talos_stacks.findings import plural
@@ -58,9 +54,7 @@ _EPILOG = """examples:
   talos-stacks render --stack lab --out /tmp/a
   talos-stacks render --stack lab --node lab-worker-01 --output json"""
 _NODES_FOR_FORK = 20
-"""From this size on, a second process saves more time than it costs. With 200 nodes, it saves a sixth."""
-_fork_tasks: list[Callable[[], dict[str, str]]] = []
-"""The task of a forked process. It inherits the task, because a plan cannot be pickled."""
+"""From this size on, a second process saves more time than it costs."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -89,59 +83,54 @@ def run(options: RenderOptions) -> int:
     stacks = selected_stacks(options)
     if options.node and len(stacks) > 1:
         raise CliError("--node needs --stack, because node names are specific to a stack")
-    renderings: list[Rendering] = []
     summaries: list[dict[str, Any]] = []
-    for prepared, files in [_render_stack(stack, options) for stack in stacks]:
-        for warning in prepared.plan.warnings:
-            warn(f"{prepared.stack}: {warning}")
-        names = [node.name for node in prepared.nodes(options.node)]
-        folder = _output_folder(options, prepared.stack)
-        renderings.append(Rendering(folder, files, is_partial=bool(options.node)))
-        summaries.append({"stack": prepared.stack, "folder": str(folder), "nodes": names})
-    for rendering in renderings if options.show_secrets else ():
-        rendering.check()
-        keep_out_of_git(rendering.folder)
-    render_folders.write(renderings, secret=options.show_secrets)
+    with ExitStack() as cleanup:
+        stagings = [Staging(_output_folder(options, stack.name), secret=options.show_secrets) for stack in stacks]
+        for staging in stagings:
+            cleanup.callback(staging.discard)
+        rendered = [_render_stack(stack, staging, options) for stack, staging in zip(stacks, stagings, strict=True)]
+        for (prepared, _), staging in zip(rendered, stagings, strict=True):
+            for warning in prepared.plan.warnings:
+                warn(f"{prepared.stack}: {warning}")
+            names = [node.name for node in prepared.nodes(options.node)]
+            summaries.append({"stack": prepared.stack, "folder": str(staging.folder), "nodes": names})
+        unstaged = {staging: rendering for staging, (_, rendering) in zip(stagings, rendered, strict=True) if rendering}
+        for rendering in unstaged.values() if options.show_secrets else ():
+            rendering.check()
+            keep_out_of_git(rendering.folder)
+        for staging, rendering in unstaged.items():
+            staging.fill(rendering)
+        render_folders.replace_folders(stagings)
     if options.output == "json":
         print_json(summaries)
         return 0
-    for summary, result in zip(summaries, renderings, strict=True):
+    for summary, result in zip(summaries, stagings, strict=True):
         print_result(f"{summary['stack']}: {plural(len(summary['nodes']), 'node')} in {_display_path(result.folder)}")
     return 0
 
 
-def _render_stack(stack: StackFile, options: RenderOptions) -> tuple[PreparedStack, dict[str, str]]:
-    """Validate a stack and render its files. A fork renders those of a large stack during the checks."""
+def _render_stack(stack: StackFile, staging: Staging, options: RenderOptions) -> tuple[PreparedStack, Rendering | None]:
+    """Validate a stack, and return its rendering unless that is staged. A fork stages a large one during the checks."""
+
+    def render(prepared: PreparedStack) -> Rendering:
+        return Rendering(staging.folder, _render_files(prepared, options), is_partial=bool(options.node))
+
     if options.show_secrets:
         prepared = _prepare_with_secrets(stack)
-        return prepared, _render_files(prepared, options)
+        return prepared, render(prepared)
     with ExitStack() as cleanup:
-        started: list[Callable[[], dict[str, str]]] = []
+        forks: list[Callable[[], bool]] = []
 
-        def start_rendering(plan: Plan) -> None:
-            unchecked = PreparedStack(stack, plan, placeholder_bundle())
-            render = partial(_render_files, unchecked, options)
-            started.append(render if len(plan.topology.nodes) < _NODES_FOR_FORK else _start_fork(render, cleanup))
+        def start_fork(plan: Plan) -> None:
+            if len(plan.topology.nodes) >= _NODES_FOR_FORK:
+                unchecked = PreparedStack(stack, plan, placeholder_bundle())
+                forks.append(cleanup.enter_context(forked(lambda: staging.fill(render(unchecked)))))
 
-        prepared = prepare(stack, before_checks=start_rendering)
-        (wait_for_files,) = started
-        return prepared, wait_for_files()
-
-
-def _start_fork(render: Callable[[], dict[str, str]], cleanup: ExitStack) -> Callable[[], dict[str, str]]:
-    """Start rendering in a fork of this process, and return a function that waits for the files."""
-    pool = cleanup.enter_context(ProcessPoolExecutor(1, get_context("fork"), _set_up_fork, (render,)))
-    with terminal_clock.paused():  # A fork could inherit the clock's lock while its thread holds it.
-        return pool.submit(_run_fork_task).result
-
-
-def _set_up_fork(task: Callable[[], dict[str, str]]) -> None:
-    signal.signal(signal.SIGINT, signal.SIG_DFL)
-    _fork_tasks.append(task)
-
-
-def _run_fork_task() -> dict[str, str]:
-    return _fork_tasks.pop()()
+        prepared = prepare(stack, before_checks=start_fork)
+        if any(wait() for wait in forks):
+            return prepared, None
+    staging.discard()
+    return prepared, render(prepared)
 
 
 def _prepare_with_secrets(stack: StackFile) -> PreparedStack:
@@ -197,7 +186,7 @@ def _placeholder_paths(section: SectionOrigins) -> frozenset[DocumentPath]:
 def patch_files(patches: tuple[Patch, ...]) -> Iterator[tuple[str, Patch]]:
     """Yield each patch with its file name, numbered in the order in which the patches apply."""
     for number, patch in enumerate(patches, 1):
-        yield f"{number:02}-{re.sub('[/ ]', '-', patch.source).removesuffix('.j2')}", patch
+        yield f"{number:02}-{patch.source.replace('/', '-').replace(' ', '-').removesuffix('.j2')}", patch
 
 
 def _output_folder(options: RenderOptions, stack: str) -> Path:

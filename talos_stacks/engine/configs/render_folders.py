@@ -4,8 +4,8 @@ import json
 import os
 import shutil
 import stat
-import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
@@ -13,12 +13,12 @@ from typing import Any
 
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import ignore_folder
-from talos_stacks.lifecycle.manifests.spec import changes
 from talos_stacks.machineconfig.diff import ComparableConfig, parse_documents, with_secret_paths
 from talos_stacks.machineconfig.kubernetes_secrets import Secrets, secret_key
 from talos_stacks.machineconfig.paths import Documents, all_paths, format_config_path
 from talos_stacks.machineconfig.redaction import DocumentPath, marked_paths
 from talos_stacks.machinery import ConfigError
+lazy from talos_stacks.lifecycle.manifests.spec import changes
 
 FINAL = "final.yaml"
 ORIGINS = "origins.json"
@@ -94,32 +94,47 @@ class Rendering:
             return False
 
 
-def write(renderings: Sequence[Rendering], *, secret: bool) -> None:
-    """Replace the previous renderings. If any write fails, all of them stay as they were.
+class Staging:
+    """Where the next content of ``folder`` is built. With ``secret``, only the user can read the files.
 
-    Unchanged renderings and files are not touched. With `secret`, only the user can read the files. Raises CliError
-    and OSError.
+    The place is chosen beforehand, so that a fork can fill it. It needs no new directory besides itself.
     """
-    for rendering in renderings:
+
+    def __init__(self, folder: Path, *, secret: bool) -> None:
+        self.folder, self.secret = folder, secret
+        parent = next((parent for parent in folder.parents if parent.is_dir()), folder)
+        self.path = parent / f".rendering-{os.urandom(8).hex()}"
+
+    def fill(self, rendering: Rendering) -> None:
+        """Build a rendering, unless the folder has it already. Raises CliError and OSError."""
         rendering.check()
+        with _umask(secret=self.secret) as mask:
+            if not rendering.is_current(0o666 & ~mask):
+                self.path.mkdir(0o700)
+                ignore_folder(self.path)
+                rendering.stage(self.path / "new", 0o666 & ~mask)
+
+    def discard(self) -> None:
+        shutil.rmtree(self.path, ignore_errors=True)
+
+
+def replace_folders(stagings: Iterable[Staging]) -> None:
+    """Replace the previous renderings by those that were built. If one fails, all stay as they were. Raises OSError."""
+    filled = [staging for staging in stagings if staging.path.exists()]
+    for staging in filled:
+        with _umask(secret=staging.secret):
+            staging.folder.parent.mkdir(parents=True, exist_ok=True)
+    _swap({staging.path: staging.folder for staging in filled})
+
+
+@contextmanager
+def _umask(*, secret: bool) -> Iterator[int]:
     umask = os.umask(0o077)
     mask = 0o077 if secret else umask
     os.umask(mask)
-    mode = 0o666 & ~mask
-    staged: dict[Path, Rendering] = {}
     try:
-        for rendering in renderings:
-            if rendering.is_current(mode):
-                continue
-            rendering.folder.parent.mkdir(parents=True, exist_ok=True)
-            staging = Path(tempfile.mkdtemp(prefix=".rendering-", dir=rendering.folder.parent))
-            staged[staging] = rendering
-            ignore_folder(staging)
-            rendering.stage(staging / "new", mode)
-        _swap(staged)
+        yield mask
     finally:
-        for staging in staged:
-            shutil.rmtree(staging, ignore_errors=True)
         os.umask(umask)
 
 
@@ -140,18 +155,18 @@ def _link_or_copy(old: Path, new: Path) -> None:
         shutil.copy2(old, new, follow_symlinks=False)
 
 
-def _swap(staged: Mapping[Path, Rendering]) -> None:
+def _swap(staged: Mapping[Path, Path]) -> None:
     try:
-        for staging, rendering in staged.items():
-            if rendering.folder.exists():
-                rendering.folder.rename(staging / "old")
-            (staging / "new").rename(rendering.folder)
+        for staging, folder in staged.items():
+            if folder.exists():
+                folder.rename(staging / "old")
+            (staging / "new").rename(folder)
     except OSError:
-        for staging, rendering in staged.items():
+        for staging, folder in staged.items():
             if not (staging / "new").exists():
-                rendering.folder.rename(staging / "new")
+                folder.rename(staging / "new")
             if (staging / "old").exists():
-                (staging / "old").rename(rendering.folder)
+                (staging / "old").rename(folder)
         raise
 
 
