@@ -1,9 +1,10 @@
 """Render the patches of each node, in the order in which Talos merges them."""
 
 import re
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cache, lru_cache, partial
 from pathlib import Path
 
 from talos_stacks.core import limits
@@ -15,8 +16,9 @@ from talos_stacks.machineconfig.placeholder import as_source, placeholder, read_
 from talos_stacks.machineconfig.sources import Sources, TotalSize
 from talos_stacks.machineconfig.templates.context import context
 from talos_stacks.machineconfig.templates.deprecated import Format1Facts, deprecation_warnings, record_use
-from talos_stacks.machineconfig.templates.environment import TemplateRenderError, render
+from talos_stacks.machineconfig.templates.environment import TemplateRenderError, read_variable, render
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, TemplateRejectedError, output_too_large
+from talos_stacks.machineconfig.templates.reuse import Variants
 from talos_stacks.topology import Node, Topology
 
 _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
@@ -35,8 +37,9 @@ def render_nodes(
     warnings: list[Finding] = []
     total = TotalSize("the rendered patches of all nodes", limits.STACK_PATCH_BYTES)
     counted: set[str] = set()
+    variants: defaultdict[str, Variants[Patch]] = defaultdict(Variants)
     for node in topology.nodes:
-        rendered = render_node(topology, node, sources, cilium)
+        rendered = render_node(topology, node, sources, cilium, variants)
         total.add({patch.source: len(patch.text) for patch in rendered.patches if patch.text not in counted})
         counted.update(patch.text for patch in rendered.patches)
         findings += rendered.findings
@@ -61,26 +64,34 @@ class RenderedNode:
         return (*self.layout_errors, *self.template_errors)
 
 
-def render_node(topology: Topology, node: Node, sources: Sources, cilium: CiliumSettings | None = None) -> RenderedNode:
+def render_node(
+    topology: Topology,
+    node: Node,
+    sources: Sources,
+    cilium: CiliumSettings | None = None,
+    variants: defaultdict[str, Variants[Patch]] | None = None,
+) -> RenderedNode:
     """Render the patches of a node, from the most general layer to the most specific, with placeholders for secrets.
 
     A file that renders to nothing or only to comments is left out, because Talos rejects an empty patch.
-    Raises TotalSizeError.
+    ``variants`` has the patches of the topology's earlier nodes, by source. Raises TotalSizeError.
     """
+    variants = defaultdict(Variants) if variants is None else variants
     layout_errors: list[Finding] = list(sources.findings)
     template_errors: list[Finding] = []
     patches: list[Patch] = []
     total = TotalSize(f"the rendered patches of {node.name}")
-    variables = context(topology, node, cilium)
-    own_variables = variables
+    built_in = own = _NodeVariables(context(topology, node, cilium))
     if sources.is_format_1:
-        own_variables = {**variables, "facts": Format1Facts(topology, node, cilium=cilium)}
+        own = _NodeVariables({**built_in.values, "facts": Format1Facts(topology, node, cilium=cilium)})
     for folder in layer_folders(topology, node):
         layout_errors.extend(sources.findings_in(folder))
         for path, source in sources.files(folder):
+            variables = built_in if own is built_in or sources.is_built_in(path) else own
             try:
+                sources.raise_known_error(path)
                 file = TemplateFile(sources, path, source, topology.name)
-                patches.append(file.patch(variables if sources.is_built_in(path) else own_variables))
+                patches.append(variants[source].result(variables.read, partial(file.patch, variables.values)))
                 total.add({source: len(patches[-1].text)})
             except TemplateRenderError as error:
                 sources.remember_error(path, error)
@@ -89,6 +100,14 @@ def render_node(topology: Topology, node: Node, sources: Sources, cilium: Cilium
     non_empty = tuple(patch for patch in patches if has_content(patch.text))
     warnings = tuple(warning for patch in patches for warning in patch.deprecations)
     return RenderedNode(non_empty, tuple(layout_errors), tuple(template_errors), warnings)
+
+
+class _NodeVariables:
+    """The variables of one node. ``read`` computes each value once for all templates."""
+
+    def __init__(self, values: dict[str, object]) -> None:
+        self.values = values
+        self.read = cache(partial(read_variable, values))
 
 
 class TemplateFile:
@@ -109,7 +128,6 @@ class TemplateFile:
         lines: tuple[int, ...] = ()
         deprecations: tuple[Finding, ...] = ()
         if self._source.endswith(".j2"):
-            self._sources.raise_known_error(self._path)
             with record_use() as used:
                 rendered, lines = render(text, self._source, {**variables, **self.functions})
             deprecations = deprecation_warnings(used, project_path(self._source), text) if used else ()

@@ -1,5 +1,6 @@
 """Nodes share the work on their common values. Nothing of one node may reach another, or hide its findings."""
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -133,3 +134,44 @@ def test_patch_is_checked_again_for_another_talos_version(tmp_path: Path) -> Non
         "nodes": [NODES[0], {**NODES[1], "image": "new"}, *NODES[2:]],
     }
     assert nodes_with_finding(tmp_path, "unknown-kind", files, **changes) == {"w2", "w3"}
+
+
+TEMPLATES = {
+    "attribute": "{{ node.data.value | flow }}",
+    "item": "{{ node['data'].value | flow }}",
+    "method": "{{ node.data.get('value') | flow }}",
+    "argument of a method": "{{ {}.get('a', node.data.value) | flow }}",
+    "alias": "{% set own = node %}{{ own.data.value | flow }}",
+    "filter": "{{ [node] | map(attribute='data.value') | first | flow }}",
+    "facts": "{{ facts.node.data.value | flow }}",
+    "shadowed": "{% for node in cluster.nodes[2:3] if node.data.value %}{% endfor %}{{ node.data.value | flow }}",
+}
+EQUAL_VALUES = {
+    "types": [1, True, 1.0],
+    "nested types": [[0], [False], [-0.0]],
+    "order": [{"a": 1, "b": 2}, {"b": 2, "a": 1}, {"a": 1, "b": 2}],
+}
+
+
+@pytest.mark.parametrize("values", EQUAL_VALUES.values(), ids=EQUAL_VALUES)
+@pytest.mark.parametrize("template", TEMPLATES.values(), ids=TEMPLATES)
+def test_each_node_gets_its_own_values_in_a_template(template: str, values: list[object], tmp_path: Path) -> None:
+    workers = [{**node, "data": {"value": value}} for node, value in zip(NODES[1:], values, strict=True)]
+    root = write(tmp_path, {"worker/70-x.yaml.j2": f"a: {template}\n"})
+    plan, errors = unchecked_plan(stack(nodes=[NODES[0], *workers]), root)
+    assert not errors
+    texts = [patch.text for name in ("w1", "w2", "w3") for patch in plan.patches[name] if "70-x" in patch.source]
+    assert texts == [f"a: {json.dumps(value)}\n" for value in values]
+
+
+def test_template_is_rendered_once_for_nodes_with_the_same_values(tmp_path: Path) -> None:
+    root = write(tmp_path, {"all/70-x.yaml.j2": "a: {{ node.role }} {{ node.data.rack | default(0) }}\n"})
+    plan, _ = unchecked_plan(stack(nodes=NODES), root)
+    patches = {id(patch): patch.text for own in plan.patches.values() for patch in own if "70-x" in patch.source}
+    assert list(patches.values()) == ["a: controlplane 0\n", "a: worker 0\n"]
+
+
+def test_template_fails_for_the_one_node_that_lacks_a_value(tmp_path: Path) -> None:
+    nodes = [*({**node, "data": {"rack": {"row": 1}}} for node in NODES[:3]), NODES[3]]
+    _, errors = unchecked_plan(stack(nodes=nodes), write(tmp_path, {"all/70-x.yaml.j2": "a: {{ node.data.rack.row }}"}))
+    assert [(error.location.nodes, error.message) for error in errors] == [(("w3",), "node.data has no rack")]

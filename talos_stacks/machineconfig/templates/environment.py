@@ -7,7 +7,7 @@ depends on time, randomness, the environment or set order.
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from functools import lru_cache, partial
+from functools import lru_cache, partial, reduce
 from types import TracebackType
 from typing import Any
 
@@ -36,6 +36,7 @@ from talos_stacks.machineconfig.templates.limits import (
     join_output,
     secret_access_error,
 )
+from talos_stacks.machineconfig.templates.reuse import READ, Names, ReadRecorder, record_read
 from talos_stacks.topology import Node, Topology, Zone
 
 NAMES = ("node", "cluster", "facts", "secret", "include")
@@ -144,11 +145,13 @@ class Sandbox(ImmutableSandboxedEnvironment):
         """``options`` are Jinja's lexer and extension options."""
         super().__init__(undefined=ExplainedUndefined, finalize=finalize_output, optimized=False, **options)
         self.globals = {"range": range}
-        self.filters = {**FILTERS, **COUNTING}
+        self.filters = {**FILTERS, **COUNTING, READ: record_read}
         self.tests = TESTS
 
     def _parse(self, source: str, name: str | None, filename: str | None) -> nodes.Template:
-        return check_syntax(super()._parse(source, name, filename))
+        template = check_syntax(super()._parse(source, name, filename))
+        ReadRecorder().generic_visit(template)
+        return template
 
     def getattr(self, obj: Any, attribute: str) -> Any:
         """Read an allowed attribute, or else the entry with that key."""
@@ -239,6 +242,14 @@ def render(source: str, name: str, values: dict[str, object]) -> tuple[str, tupl
     except Exception as error:  # a template can raise anything
         raise _to_template_error(error, _failing_line(template, name, error.__traceback__), source, values) from None
     return _without_numbers(numbered)
+
+
+def read_variable(values: Mapping[str, object], names: Names) -> object:
+    """Return what a template would get for a variable and its attributes, or the error that it would fail with."""
+    try:
+        return reduce(_environment().getattr, names[1:], values[names[0]])
+    except Exception as error:  # rendering reports it, if the template gets that far
+        return error
 
 
 def _template(source: str, name: str) -> Template:
