@@ -5,23 +5,31 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 
-def _image_pattern(section: str, kind: str) -> re.Pattern[str]:
-    """Match a component's image in its v1alpha1 section or, from contract 1.14 on, in its own document.
+@dataclass(frozen=True)
+class _Place:
+    """Where a component has its image: in its v1alpha1 section or, from contract 1.14 on, in its own document."""
 
-    The pattern relies on the provider's formatting. Parsing every config as YAML would add a second to a preview.
-    """
-    in_section = rf"^    {section}:\n(?: {{8}}.*\n)*? {{8}}image: (\S+)$"
-    in_document = rf"^kind: {kind}\n(?:(?!---).*\n)*? *image: (\S+)$"
-    return re.compile(f"{in_section}|{in_document}", re.MULTILINE)
+    section: str
+    kind: str
+
+    def search(self, config: str) -> re.Match[str] | None:
+        """Match the image in the provider's formatting. Parsing every config would add a second to a preview."""
+        section, kind = f"    {self.section}:\n", f"kind: {self.kind}\n"
+        starts = [start for start in (config.find(section), config.find(kind)) if start >= 0]
+        if not starts:
+            return None
+        in_section = rf"^{section}(?: {{8}}.*\n)*? {{8}}image: (\S+)$"
+        in_document = rf"^{kind}(?:(?!---).*\n)*? *image: (\S+)$"
+        return re.compile(f"{in_section}|{in_document}", re.MULTILINE).search(config, min(starts))
 
 
-_INSTALLER = _image_pattern("install", "UnattendedInstallConfig")
-_KUBELET = _image_pattern("kubelet", "KubeletConfig")
+_INSTALLER = _Place("install", "UnattendedInstallConfig")
+_KUBELET = _Place("kubelet", "KubeletConfig")
 _KUBERNETES = {
-    "kube-apiserver": _image_pattern("apiServer", "KubeAPIServerConfig"),
-    "kube-controller-manager": _image_pattern("controllerManager", "KubeControllerManagerConfig"),
-    "kube-scheduler": _image_pattern("scheduler", "KubeSchedulerConfig"),
-    "kube-proxy": _image_pattern("proxy", "KubeProxyConfig"),
+    "kube-apiserver": _Place("apiServer", "KubeAPIServerConfig"),
+    "kube-controller-manager": _Place("controllerManager", "KubeControllerManagerConfig"),
+    "kube-scheduler": _Place("scheduler", "KubeSchedulerConfig"),
+    "kube-proxy": _Place("proxy", "KubeProxyConfig"),
     "kubelet": _KUBELET,
 }
 
@@ -41,7 +49,7 @@ class ConfigImages:
 
 def kubernetes_images(config: str) -> dict[str, str]:
     """Return the image of each Kubernetes component in a config that the Talos provider has formatted."""
-    return {name: image for name, pattern in _KUBERNETES.items() if (image := _search(pattern, config))}
+    return {name: image for name, place in _KUBERNETES.items() if (image := _search(place, config))}
 
 
 def with_kubernetes_images(config: str, images: Mapping[str, str]) -> str:
@@ -63,6 +71,6 @@ def _without_images(config: str) -> str:
     return config
 
 
-def _search(pattern: re.Pattern[str], text: str) -> str:
-    match = pattern.search(text)
+def _search(place: _Place, text: str) -> str:
+    match = place.search(text)
     return match[match.lastindex or 1].strip("'\"") if match else ""

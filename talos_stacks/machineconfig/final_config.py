@@ -45,9 +45,9 @@ from talos_stacks.machinery.errors import ConfigProblem
 from talos_stacks.machinery.generate import generate_sections
 from talos_stacks.machinery.structure import Scalar, Type
 from talos_stacks.machinery.yaml.load import ScalarNode, load
-from talos_stacks.machinery.yaml.spans import read_spans
 from talos_stacks.topology import Node, Topology, Version
 from talos_stacks.topology.platforms import validation_mode
+lazy from talos_stacks.machinery.yaml.spans import read_spans
 
 _COMPONENTS = ("apiServer", "controllerManager", "scheduler", "proxy")
 SampledPaths = dict[tuple[str, Path], str]

@@ -7,18 +7,9 @@ from itertools import takewhile
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.contracts.meaning import format_of, in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.disk_settings import is_selector_repair
-from talos_stacks.machineconfig.immutable_fields import (
-    ENCRYPTION_KEYS,
-    MEMBER_SELECTOR,
-    has_volume,
-    immutable_changes,
-    parse_pair,
-)
 from talos_stacks.machineconfig.impact_table import Impact, impact_of, impact_on_existing_volume, is_accepted_live
-from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, as_v1alpha1, kind_of
 from talos_stacks.machinery.go_formats import parse_byte_size
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
@@ -29,6 +20,15 @@ from talos_stacks.machinery.releases.talos_features import (
 )
 from talos_stacks.machinery.releases.versions import Contract, ImageRef
 from talos_stacks.machinery.values import get
+lazy from talos_stacks.machineconfig.contracts.meaning import format_of, in_same_format
+lazy from talos_stacks.machineconfig.immutable_fields import (
+    ENCRYPTION_KEYS,
+    MEMBER_SELECTOR,
+    has_volume,
+    immutable_changes,
+    parse_pair,
+)
+lazy from talos_stacks.machineconfig.kept_link_values import kept_link_values, unfollowed_mtus
 
 FORMAT = "the config's format"
 """What changes in a move from v1alpha1 fields to documents. Settings that only move have no other effect."""

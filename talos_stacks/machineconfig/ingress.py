@@ -2,10 +2,12 @@
 
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import cache
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from typing import Literal
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machineconfig.cilium import (
     GENEVE_PORT,
     HEALTH_PORT,
@@ -26,11 +28,6 @@ SWITCH_PORTS = (FLANNEL_PORT, GENEVE_PORT, VXLAN_PORT, WIREGUARD_PORT)
 """The UDP ports that are open while `cni-change` is waived. Running pods use the old one until their node reboots."""
 
 Subnets = tuple[IPv4Network | IPv6Network, ...]
-_ALLOW_ALL = {
-    has_ipv6: Firewall.model_validate({"talosApi": anywhere, "kubernetesApi": anywhere})
-    for has_ipv6, anywhere in ((False, ["0.0.0.0/0"]), (True, ["0.0.0.0/0", "::/0"]))
-}
-"""The API access used when the stack has no firewall, keyed by whether nodes have IPv6."""
 
 
 @dataclass(frozen=True)
@@ -61,7 +58,8 @@ class Ingress:
     @property
     def openings(self) -> tuple[Opening, ...]:
         """One entry for each service on the node, whether or not the stack has a firewall."""
-        return (*self._common_services(), *(self._control_plane_services() if self.node.is_controlplane else ()))
+        control_plane = self._control_plane_services() if self.node.is_controlplane else ()
+        return (*self._of_every_node(self.topology, self.cilium), *control_plane)
 
     @property
     def talos_api(self) -> Opening:
@@ -75,9 +73,12 @@ class Ingress:
 
     @property
     def _firewall(self) -> Firewall:
-        return (
-            self.topology.firewall or _ALLOW_ALL[any(network.version == 6 for network in self.topology.network.nodes)]
-        )
+        return self.topology.firewall or _allow_all(any(net.version == 6 for net in self.topology.network.nodes))
+
+    @staticmethod
+    @once_per_object
+    def _of_every_node(topology: Topology, cilium: CiliumSettings | None) -> tuple[Opening, ...]:
+        return tuple(Ingress(topology, topology.nodes[0], cilium)._common_services())
 
     def _common_services(self) -> Iterator[Opening]:
         network, firewall = self.topology.network, self._firewall
@@ -147,6 +148,13 @@ class Ingress:
         balancers = [ip_network(address) for address in topology.api_server.load_balancers]
         clients = _unique(network.nodes, network.pod_subnets, balancers, firewall.kubernetes_api)
         yield Opening("kubernetes-api", (KUBERNETES_API_PORT,), clients)
+
+
+@cache
+def _allow_all(has_ipv6: bool) -> Firewall:
+    """Return the API access of a stack that has no firewall."""
+    anywhere = ["0.0.0.0/0", "::/0"] if has_ipv6 else ["0.0.0.0/0"]
+    return Firewall.model_validate({"talosApi": anywhere, "kubernetesApi": anywhere})
 
 
 def is_cni_change_waived(topology: Topology) -> bool:

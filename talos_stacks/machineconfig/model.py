@@ -88,7 +88,7 @@ class PatchDocument:
     def is_mapping(self) -> bool:
         return isinstance(self.root.node, MappingNode)
 
-    @property
+    @cached_property
     def lacks_kind(self) -> bool:
         return not self.kind and self.root.get("apiVersion") is not None
 
@@ -103,7 +103,7 @@ class PatchDocument:
         header = (("apiVersion",), ("kind",), ("name",)) if self.kind else (("version",),)
         return tuple(change for change in _changes(self.root) if change[0] not in header) if self.root.keys else ()
 
-    @property
+    @cached_property
     def qualified_name(self) -> str:
         """The document's title in the config, such as ``UserVolumeConfig/data``."""
         return "/".join(filter(None, (self.kind, self.name))) or V1ALPHA1_KIND

@@ -86,6 +86,7 @@ class ConfigPath:
         return other.title == self.title and is_within(other.keys, self.keys)
 
 
+@lru_cache(maxsize=1024)
 def kind_of(title: str) -> str:
     return title.partition("/")[0]
 
@@ -193,9 +194,9 @@ def _entry_mappings_by_kind(path: Path) -> tuple[tuple[FieldMapping, ...], ...]:
 
 def _holder_of_entry(mapping: FieldMapping, entry: str | int, documents: Documents) -> str | int | None:
     """Return the title of the document that is an entry, or the entry's index in the v1alpha1 field."""
-    titles = [title for title in documents if kind_of(title) == mapping.kind]
     if mapping.merge == "by-key":
-        return next((title for title in titles if title == f"{mapping.kind}/{entry}"), None)
+        return title if (title := f"{mapping.kind}/{entry}") in documents else None
+    titles = [title for title in documents if kind_of(title) == mapping.kind]
     if not titles or not isinstance(entry, int):
         return None
     indexes = range(len(get(documents.get(MAIN), *mapping.collection) or ()))
@@ -282,19 +283,19 @@ def value_at(values: Any, path: Path) -> Any:
     return values
 
 
-def all_at(values: Any, *steps: str) -> Iterator[tuple[Path, Any]]:
-    """Yield the path and value of each non-null match. The step ``*`` matches any map key or list index."""
+def all_at(values: Any, *steps: str) -> list[tuple[Path, Any]]:
+    """Return the path and value of each non-null match. The step ``*`` matches any map key or list index."""
     for index, step in enumerate(steps):
         if step == "*":
-            return (
+            return [
                 ((*steps[:index], part, *path), value)
                 for part, item in children(values)
                 for path, value in all_at(item, *steps[index + 1 :])
-            )
+            ]
         if not isinstance(values, dict) or step not in values:
-            return iter(())
+            return []
         values = values[step]
-    return iter(() if values is None else ((steps, values),))
+    return [] if values is None else [(steps, values)]
 
 
 def leaves(values: Any, path: Path = ()) -> Iterator[tuple[Path, Any]]:

@@ -116,9 +116,11 @@ def with_all_markers(text: str) -> str:
     """Replace the placeholders of both secrets and machine secrets with markers, such as ``<certs.os.key>``."""
     if text.startswith(_PEM_START) and (marker := dict(_marks()).get(encode_pem(text))):
         return marker  # a document has as PEM text what a v1alpha1 field has in base64
-    text = _PEM_BLOCK.sub(_mask_pem_block, text)
-    for value, name in _marks():
-        text = text.replace(value, name)
+    shortest, _ = _marks()[-1]
+    if len(text) >= len(shortest):
+        text = _PEM_BLOCK.sub(_mask_pem_block, text)
+        for value, name in _marks():
+            text = text.replace(value, name)
     return with_markers(text)
 
 

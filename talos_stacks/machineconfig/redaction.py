@@ -197,8 +197,17 @@ def marked_paths(documents: Documents) -> frozenset[DocumentPath]:
 
 def redact_rendered(documents: Documents, secret_paths: Collection[DocumentPath]) -> Documents:
     """Redact a config rendered from files. ``secret_paths`` holds the paths of its secrets."""
-    plaintext = ((title, path) for title, path, value in _all_values(documents) if is_hidden(title, path, value))
+    plaintext = (
+        (title, path)
+        for title, path, value in _all_values(documents)
+        if _is_hidden_leaf(title, path, value if isinstance(value, str) else None)
+    )
     return _redacted(documents, dict.fromkeys((*secret_paths, *plaintext, *secret_files(documents)), True))
+
+
+@lru_cache(maxsize=4096)  # most values are the same for most nodes
+def _is_hidden_leaf(title: str, path: Path, text: str | None) -> bool:
+    return is_hidden(title, path, text)
 
 
 def secret_files(documents: Documents) -> set[DocumentPath]:

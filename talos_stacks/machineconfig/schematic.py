@@ -3,9 +3,11 @@
 import hashlib
 import re
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Protocol, Self
 from urllib.parse import urlsplit
 
+from talos_stacks.core.trees import once_per_object
 from talos_stacks.machinery.encode import with_sorted_keys
 from talos_stacks.machinery.releases.versions import release_of
 from talos_stacks.machinery.yaml.emit import dump
@@ -51,12 +53,11 @@ class Schematic:
     """The ID of a schematic that the factory already has. Its contents are unknown, so it cannot be registered."""
 
     @classmethod
-    def of(cls, image: Customization) -> Self:
+    def of(cls, image: Customization) -> Schematic:
         """Return the schematic for an image in the topology."""
         if not isinstance(image, Image):
             return cls(tuple(sorted(set(image.extensions))), tuple(image.extra_kernel_args), image.overlay)
-        customization = image.customization if image.customization.model_dump(exclude_defaults=True) else None
-        return cls(image.extensions, image.extra_kernel_args, image.overlay, customization, image.schematic_id)
+        return _schematic_of(image)
 
     @property
     def yaml(self) -> str:
@@ -75,10 +76,16 @@ class Schematic:
         meta = {"meta": others.pop("meta")} if "meta" in others else {}
         return dump([{**overlay, "customization": {**arguments, **meta, **extensions, **others}}])
 
-    @property
+    @cached_property
     def id(self) -> str:
         """The schematic ID: 64 hexadecimal digits."""
         return self.existing_id or hashlib.sha256(self.yaml.encode()).hexdigest()
+
+
+@once_per_object
+def _schematic_of(image: Image) -> Schematic:
+    customization = image.customization if image.customization.model_dump(exclude_defaults=True) else None
+    return Schematic(image.extensions, image.extra_kernel_args, image.overlay, customization, image.schematic_id)
 
 
 @dataclass(frozen=True)

@@ -25,8 +25,8 @@ from talos_stacks.machineconfig.templates.environment import TemplateRenderError
 from talos_stacks.machineconfig.templates.limits import MAX_OUTPUT_LENGTH, MAX_TEMPLATE_LENGTH, TemplateRejectedError
 from talos_stacks.project import LOCK_FILE
 from talos_stacks.project.lock import ProjectLock, read_lock
-from talos_stacks.project.write_files import copy_tree
 from talos_stacks.topology import Topology
+lazy from talos_stacks.project.write_files import copy_tree
 
 _MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
 _READS_ANY_KEY = re.compile(
@@ -136,7 +136,7 @@ class Sources:
             self._template_errors[path] = error
 
     def raise_known_error(self, path: Path) -> None:
-        if path in self._template_errors:
+        if self._template_errors and path in self._template_errors:
             raise self._template_errors[path]
 
     @cached_property
@@ -184,7 +184,7 @@ class Sources:
             )
         try:
             path = (root / name).resolve()
-        except OSError, RuntimeError, ValueError:  # a symlink loop, or an invalid file name
+        except OSError, ValueError:  # an invalid file name
             raise TemplateRejectedError(f"includes a file that cannot be found: {name}", "correct the name") from None
         if not path.is_relative_to(root):
             raise TemplateRejectedError(
@@ -261,16 +261,19 @@ class TotalSize:
     def __init__(self, subject: str, limit: int = limits.NODE_PATCH_BYTES) -> None:
         self._subject = subject
         self._limit = limit
-        self._sizes: Counter[str] = Counter()
+        self._added: list[Mapping[str, int]] = []
         self._total = 0
 
     def add(self, sizes: Mapping[str, int]) -> None:
         """Count files, by their path below patches/. Raises TotalSizeError."""
-        self._sizes.update(sizes)
+        self._added.append(sizes)
         self._total += sum(sizes.values())
         if self._total <= self._limit:
             return
-        largest = self._sizes.most_common(_LISTED_FILES)
+        by_source: Counter[str] = Counter()
+        for added in self._added:
+            by_source.update(added)
+        largest = by_source.most_common(_LISTED_FILES)
         files = ", ".join(f"{project_path(source)} ({size / 2**20:.1f} MiB)" for source, size in largest)
         message = (
             f"{self._subject} reach {self._total / 2**20:.1f} MiB in total, over the limit of {self._limit >> 20} MiB;"

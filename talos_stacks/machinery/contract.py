@@ -29,6 +29,7 @@ DEFAULT_RELEASE = release_of(str(LIBRARIES[NEWEST_TALOS]))
 """The newest release whose rules are implemented. It applies when a node's Talos version is not given."""
 
 
+@lru_cache(maxsize=64)
 def generator_release(contract: Contract, runs: str) -> Release:
     """Return the Talos library release whose rules apply when reading patches and writing the config.
 

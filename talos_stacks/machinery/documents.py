@@ -166,7 +166,8 @@ def _names(document: Document) -> tuple[str, ...]:
 
 
 def v1alpha1_first(documents: list[Document]) -> list[Document]:
-    return sorted(documents, key=lambda document: document.kind != V1ALPHA1_KIND)
+    main = [document for document in documents if document.kind == V1ALPHA1_KIND]
+    return main + [document for document in documents if document.kind != V1ALPHA1_KIND]
 
 
 def write_documents(documents: list[Document], release: Release) -> str:

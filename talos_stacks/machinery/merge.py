@@ -30,13 +30,14 @@ def merge(kind: Struct, left: dict[str, Any], right: dict[str, Any], release: Re
 def merge_shared(kind: Struct, left: dict[str, Any], right: dict[str, Any], release: Release, path: str = "") -> None:
     """Merge ``right`` into ``left``, both of type ``kind``. Raises ConfigError if Talos cannot merge them."""
     unmergeable, overwritten = _special_fields(kind, release=release)
-    for name, field in kind.at(release).items():
+    fields = kind.at(release)
+    for name in filter({*right, *unmergeable, *overwritten}.__contains__, fields):
         if name in unmergeable:
             raise ConfigError(f"{path or kind.name}: {name} cannot be merged; define the whole section in one patch")
         if name in right:
-            _merge_field(field, left, right[name], release, f"{path}.{name}" if path else name)
-        elif name in overwritten and name in left:
-            _merge_omitted(field, left, release, f"{path}.{name}" if path else name)
+            _merge_field(fields[name], left, right[name], release, f"{path}.{name}" if path else name)
+        elif name in left:
+            _merge_omitted(fields[name], left, release, f"{path}.{name}" if path else name)
 
 
 @once_per_object

@@ -21,7 +21,7 @@ from talos_stacks.machinery.documents import (
 from talos_stacks.machinery.errors import ConfigError, ConfigProblem, NoMatchError
 from talos_stacks.machinery.merge import merge_shared
 from talos_stacks.machinery.releases.talos_features import merges_sequentially
-from talos_stacks.machinery.structure import Release, Struct, is_named
+from talos_stacks.machinery.structure import DOCUMENTS, Release, Struct, conflicting_kinds, is_named
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import Node, compose, value_of
 
@@ -130,12 +130,12 @@ def _apply_strategic_patch(documents: list[Document], patch: Patch, release: Rel
         )
     documents = list(documents)
     visible = len(documents)  # before Talos 1.14, a step cannot target a document that the same patch added
+    is_sequential = merges_sequentially(release)
     for step in patch.steps:
-        count = len(documents) if merges_sequentially(release) else visible
-        index = next((index for index in reversed(range(count)) if _is_target(step, documents[index])), None)
+        index = _find_target(step, documents, len(documents) if is_sequential else visible)
         if isinstance(step, Deletion):
             if index is None:
-                documents += [] if merges_sequentially(release) or tolerant else [_deletion_placeholder(step)]
+                documents += [] if is_sequential or tolerant else [_deletion_placeholder(step)]
             elif remaining := _apply_deletion(step, documents[index], release=release, tolerant=tolerant):
                 documents[index] = remaining
             else:
@@ -145,9 +145,16 @@ def _apply_strategic_patch(documents: list[Document], patch: Patch, release: Rel
             documents.append(step)
         else:
             documents[index] = _merge_document(step, documents[index], release=release)
-    if any(step.kind != V1ALPHA1_KIND for step in patch.steps):
-        check_compatible(documents, release)
+    if kinds := {kind for step in patch.steps if step.kind != V1ALPHA1_KIND for kind in _rivals(step.kind, release)}:
+        check_compatible([document for document in documents if document.kind in kinds], release)
     return v1alpha1_first(documents)
+
+
+@lru_cache(maxsize=1024)
+def _rivals(kind: str, release: Release) -> set[str]:
+    """Return the kinds whose documents can be incompatible with a document of this kind."""
+    others = (other for other in DOCUMENTS if kind in conflicting_kinds(other, release))
+    return {kind, *conflicting_kinds(kind, release), *others}
 
 
 @once_per_object
@@ -173,12 +180,19 @@ def _apply_deletion(step: Deletion, target: Document, *, release: Release, toler
         raise
 
 
+def _find_target(step: Document | Deletion, documents: list[Document], count: int) -> int | None:
+    """Return the index of the last document that a step targets, among the first ``count``."""
+    for index in reversed(range(count)):
+        document = documents[index]
+        if (document.kind == step.kind or document.unmatched_deletion) and _is_target(step, document):
+            return index
+    return None
+
+
 def _is_target(step: Document | Deletion, document: Document) -> bool:
-    """Return whether a step targets a document. Talos compares apiVersion, kind and name."""
+    """Return whether a step targets a placeholder or a document of its kind, by apiVersion, kind and name."""
     if document.unmatched_deletion:
         return document.unmatched_deletion == _identity(step)
-    if document.kind != step.kind:
-        return False
     if isinstance(step, Deletion) and step.kind != V1ALPHA1_KIND:
         has_name = is_named(step.kind)
         return document.name == step.name and step.api_version == V1ALPHA1_KIND and bool(step.name) == has_name

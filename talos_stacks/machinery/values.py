@@ -5,7 +5,7 @@ from typing import Any
 
 from talos_stacks.machinery.yaml.emit import Verbatim
 
-_MAPS = (dict, Mapping)
+MAPS = (dict, Mapping)
 """``dict`` is first because testing for an abstract class is ten times slower."""
 
 
@@ -16,7 +16,7 @@ class NonStringKeyMap(dict[str, Any]):
 def get(values: Any, *path: str | int) -> Any:
     """Return the value at a path of nested maps, or None."""
     for key in path:
-        if values is None or not isinstance(values, _MAPS):
+        if values is None or not isinstance(values, MAPS):
             return None
         values = values.get(key)
     return values
@@ -30,7 +30,7 @@ def is_uncopyable(value: Any) -> bool:
 
 def deep_copy[T](value: T) -> T:
     if isinstance(value, dict):
-        return type(value)((key, deep_copy(item)) for key, item in value.items())
+        return type(value)({key: deep_copy(item) for key, item in value.items()})
     if isinstance(value, list):
         return [deep_copy(item) for item in value]  # type: ignore[return-value]
     return value

@@ -5,8 +5,8 @@ from dataclasses import dataclass, replace
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path, join_names
 from talos_stacks.topology.model import Exclusive, Model
-from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.topology import Topology
+lazy from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 
 SHARED_WITH_STACK = "shared-with-stack"
 """The id of the findings about something that is certainly the same in both stacks."""

@@ -53,6 +53,12 @@ def _with_default(images: dict[str, Image]) -> dict[str, Image]:
 
 
 @once_per_object
+def _site(zone: Zone, network: Site, mirror_zone: Zone | None) -> Site:
+    site = zone.over(network)
+    return site.model_copy(update={"registry_mirrors": mirror_zone.registry_mirrors}) if mirror_zone else site
+
+
+@once_per_object
 def _control_planes(nodes: tuple[Node, ...]) -> tuple[Node, ...]:
     return tuple(node for node in nodes if node.is_controlplane and not node.retire)
 
@@ -410,9 +416,7 @@ class Topology(Model):
         zone = self.zones.get(node.zone or "")
         if zone is None:
             return self.network
-        mirror_zone = self.zones.get(zone.registry_mirrors_of or "")
-        site = zone.over(self.network)
-        return site.model_copy(update={"registry_mirrors": mirror_zone.registry_mirrors}) if mirror_zone else site
+        return _site(zone, self.network, self.zones.get(zone.registry_mirrors_of or ""))
 
     def link_of(self, node: Node) -> Link | None:
         """Return a node's primary link, if the stack file describes more than an interface name."""

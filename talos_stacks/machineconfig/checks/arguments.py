@@ -158,9 +158,10 @@ def _component_uses(final: FinalConfig) -> Iterator[_Use]:
 def is_enabled(final: FinalConfig, component: str) -> bool:
     if component == "kubelet":
         return True
+    if not final.node.is_controlplane:
+        return False
     section = _SECTIONS[component]
-    is_disabled = final.find(*section, "disabled") or final.find("machine", "controlPlane", section[-1], "disabled")
-    return final.node.is_controlplane and not is_disabled
+    return not (final.find(*section, "disabled") or final.find("machine", "controlPlane", section[-1], "disabled"))
 
 
 def _unreported_arguments(final: FinalConfig, section: tuple[str, str]) -> dict[str, object]:

@@ -259,7 +259,8 @@ def check_ineffective_deletes(final: FinalConfig) -> Iterator[Finding]:
     contract = final.topology.versions.contract
     if not uses_documents(contract):
         return
-    node_patches = NodePatches(final.topology, final.node, final.patches)
+    may_delete = [patch for patch in final.patches if PATCH in patch.text or "\\" in patch.text]  # or with escapes
+    node_patches = NodePatches(final.topology, final.node, may_delete)
     for part in node_patches.v1alpha1_parts:
         for entry in _deleted(part.document.root):
             moves = [move for move in _REPLACED if is_within(move.path, entry.path)]

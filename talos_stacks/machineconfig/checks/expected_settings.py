@@ -6,20 +6,19 @@ must equal its field instead. unapplied_keys.py checks the first kind, and manag
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
 from operator import methodcaller
-from typing import Any
+from typing import Any, NamedTuple
 
 from talos_stacks.core.ports import KUBEPRISM_PORT
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.checks.waivers import MANAGED_FIELD
 from talos_stacks.machineconfig.impact import IMAGES, NO_KEXEC
-from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.paths import MAIN, kind_of
 from talos_stacks.machineconfig.talos_access import ACCESS_SOURCE, AUDIT_RULE, AUDIT_SOURCE
 from talos_stacks.machineconfig.templates.context import NodeFacts
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.base import default_pod_network
-from talos_stacks.machinery.values import get
+from talos_stacks.machinery.values import MAPS, get
 from talos_stacks.topology.addresses import Endpoint
 from talos_stacks.topology.role import ROLES
 from talos_stacks.topology.talos_access import NAMESPACE
@@ -30,8 +29,7 @@ _INTERFACES = "machine.network.interfaces"
 _LINK_KINDS = ("LinkConfig", "BondConfig", "VLANConfig", "BridgeConfig")
 
 
-@dataclass(frozen=True)
-class Form:
+class Form(NamedTuple):
     """One way in which a config can hold a setting."""
 
     document: str
@@ -41,17 +39,15 @@ class Form:
     """What the value at the path must contain, or a predicate for it."""
 
     def is_in(self, config: Configuration) -> bool:
+        keys = tuple(map(str, self.path))
         if self.document == MAIN:
-            roots = [config.fields]
-        else:
-            roots = [
-                document.values for document in config.documents if self.document in (document.title, document.kind)
-            ]
-        return any(_contains(get(root, *map(str, self.path)), self.value) for root in roots)
+            return _contains(get(config.fields, *keys), self.value)
+        kind = kind_of(self.document)
+        documents = (one for one in config.documents if one.kind == kind and self.document in (kind, one.title))
+        return any(_contains(get(document.values, *keys), self.value) for document in documents)
 
 
-@dataclass(frozen=True)
-class Exact:
+class Exact(NamedTuple):
     """How to compare and report a field that must equal the value of a setting's first form."""
 
     default: object = ""
@@ -66,8 +62,7 @@ class Exact:
     """The document or key that decides the field without having its value, with the value of the stack key."""
 
 
-@dataclass(frozen=True)
-class Setting:
+class Setting(NamedTuple):
     """A part of the machine config that follows from a stack key."""
 
     key: str
@@ -86,13 +81,15 @@ class Setting:
 
 
 def _contains(actual: Any, expected: Any) -> bool:
+    if type(actual) is type(expected) is str:
+        return actual == expected
     if callable(expected):
         return bool(expected(actual))
-    if isinstance(expected, Mapping):
-        return isinstance(actual, Mapping) and all(_contains(actual.get(key), item) for key, item in expected.items())
-    if isinstance(expected, list | tuple):
-        entries = actual if isinstance(actual, list | tuple) else ()
+    if isinstance(expected, (list, tuple)):
+        entries = actual if isinstance(actual, (list, tuple)) else ()
         return all(any(_contains(entry, item) for entry in entries) for item in expected)
+    if isinstance(expected, MAPS):
+        return isinstance(actual, MAPS) and all(_contains(actual.get(key), item) for key, item in expected.items())
     if actual is None:
         return expected in (False, 0)  # Talos omits zero values
     return str(actual) == str(expected)

@@ -11,18 +11,17 @@ import base64
 import json
 import posixpath
 import re
-import tomllib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
+lazy import tomllib
 
 from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Path, join_names
 from talos_stacks.machineconfig.checks.files import component_files
 from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPart
 from talos_stacks.machineconfig.containerd import ignored_server_settings
-from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, as_plain, rewrite_patch
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
 from talos_stacks.machineconfig.model import Entry, parse
@@ -38,6 +37,7 @@ from talos_stacks.machinery.releases.talos_features import (
 from talos_stacks.machinery.values import get
 from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode, SequenceNode
+lazy from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, as_plain, rewrite_patch
 
 CRI_PART = "/etc/cri/conf.d/20-customization.part"
 _NO_CRI = "containerd and the kubelet will not start"

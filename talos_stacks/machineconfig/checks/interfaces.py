@@ -172,7 +172,8 @@ def links_with_members(node_patches: NodePatches) -> Iterator[tuple[PatchPart, s
     for part, entry in interface_entries(node_patches):
         name = entry.get("interface")
         for kind in ("bond", "bridge"):
-            yield part, part.format_value(name) if name else f"a {kind}", entry.items_at(kind, "interfaces")
+            if members := entry.items_at(kind, "interfaces"):
+                yield part, part.format_value(name) if name else f"a {kind}", members
     for part in node_patches.of_kind("BondConfig", "BridgeConfig", "VRFConfig"):
         yield part, part.title, part.document.root.items_at("links")
 

@@ -94,9 +94,9 @@ class NodePatches:
         """The documents to check. One that lacks its kind would be mistaken for the v1alpha1 document."""
         return tuple(part for part in self.all_parts if not part.document.lacks_kind)
 
-    @property
-    def v1alpha1_parts(self) -> Iterator[PatchPart]:
-        return (part for part in self.parts if part.document.is_main)
+    @cached_property
+    def v1alpha1_parts(self) -> tuple[PatchPart, ...]:
+        return tuple(part for part in self.parts if part.document.is_main)
 
     @cached_property
     def documents_with_kind(self) -> tuple[PatchPart, ...]:
@@ -113,7 +113,7 @@ class NodePatches:
     def fields(self, *path: str) -> Iterator[tuple[PatchPart, Entry]]:
         """Yield every value set for a v1alpha1 field in merge order, including in documents that replace the field."""
         if path not in self._fields:
-            paths = {MAIN: path, **{kind: tuple(map(str, keys)) for kind, keys in document_paths_of(path)}}
+            paths = _paths_by_kind(path)
             self._fields[path] = [
                 (part, entry)
                 for kind, part in self._by_kind
@@ -146,6 +146,11 @@ class NodePatches:
     @cached_property
     def _by_kind(self) -> tuple[tuple[str, PatchPart], ...]:
         return tuple((MAIN if part.document.is_main else part.document.kind, part) for part in self.parts)
+
+
+@lru_cache(maxsize=1024)
+def _paths_by_kind(path: tuple[str, ...]) -> dict[str, tuple[str, ...]]:
+    return {MAIN: path, **{kind: tuple(map(str, keys)) for kind, keys in document_paths_of(path)}}
 
 
 @cache

@@ -166,7 +166,7 @@ def _base_history(document: Document, *, release: Release, base: Origin) -> Hist
 @once_per_object
 def _with_origin(history: History, *, path: Path, origin: Origin) -> History:
     if not path:
-        return replace(history, steps=tuple(replace(step, origin=origin) for step in history.steps))
+        return history._replace(steps=tuple(replace(step, origin=origin) for step in history.steps))
     key = str(path[0])
     if key not in history.keys:
         return history

@@ -9,7 +9,7 @@ Histories are never modified, so nodes share the history of each section that th
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any
+from typing import Any, NamedTuple
 
 from talos_stacks.core.trees import once_per_object
 from talos_stacks.machineconfig.paths import MAIN, Path
@@ -117,12 +117,11 @@ Removals = tuple[tuple[str, Path, ValueEvents], ...]
 """The document title, path and steps of each value that was deleted and not set again."""
 
 
-@dataclass(frozen=True)
-class History:
+class History(NamedTuple):
     """The steps of one value, and the histories of its children if it is a map or list."""
 
     steps: ValueEvents = ()
-    keys: Mapping[str, History] = field(default_factory=dict)
+    keys: Mapping[str, History] = frozendict()
     items: tuple[History, ...] = ()
 
     def all(self, path: Path) -> list[tuple[Path, ValueEvents]]:

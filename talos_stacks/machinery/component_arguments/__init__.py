@@ -54,7 +54,7 @@ class Table:
 
     def closest(self, minor: Contract) -> Contract:
         """Return the minor version itself if the table covers it, or else the closest one that it covers."""
-        return min(max(minor, min(self.releases)), max(self.releases))
+        return minor if minor in self.releases else min(max(minor, min(self.releases)), max(self.releases))
 
     def entry(self, name: str, minor: Contract) -> str | None:
         """Return the entry of a name in the closest minor version, or None if that version lacks the name."""

@@ -6,11 +6,11 @@ Talos's own output.
 
 import re
 from base64 import b64encode
-from calendar import monthrange
-from decimal import Decimal
 from functools import lru_cache
 from math import isfinite
 from typing import Any, override
+lazy from calendar import monthrange
+lazy from decimal import Decimal
 
 from talos_stacks.machinery.yaml.booleans import BOOLEANS, YAML_1_1_BOOLEANS
 

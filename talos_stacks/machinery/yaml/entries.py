@@ -114,9 +114,9 @@ class Entry:
     @cached_property
     def keys(self) -> tuple[Entry, ...]:
         """The entries of a map, including those merged with ``<<``."""
-        if all(pair.path[-1] != "<<" for pair in self.pairs):
-            return self.pairs
         explicit_keys = {pair.path[-1] for pair in self.pairs}
+        if "<<" not in explicit_keys:
+            return self.pairs
         entries: list[Entry] = []
         for pair, (key, _) in zip(self.pairs, self.node.value, strict=True):
             entries += (
@@ -145,9 +145,9 @@ class Entry:
         """Return the entry at a relative path, or None. For a duplicate key, return the first entry."""
         entry = self
         for name in path:
-            if not isinstance(entry.node, MappingNode) or name not in entry._by_key:
+            if not isinstance(entry.node, MappingNode) or (child := entry._by_key.get(name)) is None:
                 return None
-            entry = entry._by_key[name]
+            entry = child
         return entry
 
     def items_at(self, *path: str) -> tuple[Entry, ...]:
