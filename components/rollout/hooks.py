@@ -196,7 +196,7 @@ class Rollout:
         self._pairs = pairs = HookPairs(context, self.planner, self._gates, self.time_limit)
         power = power or PowerBehavior()
         self._preparation = preparation = Preparation(context, pairs, topology, leaving, power.find_resized)
-        self._machines = MachineHooks(pairs, preparation, power)
+        self._machines = MachineHooks(pairs, preparation, power, self.rebooting_to_grow)
         self._upgrades = UpgradeHooks(pairs, preparation)
         self._configs = ConfigHooks(pairs, preparation)
         self.etcd_exists = preparation.etcd_exists

@@ -19,7 +19,7 @@ from talos_stacks.topology import Node
 lazy from talos_stacks.lifecycle.node.machine_change import VolumeGrowth, prepare_power_off
 
 from ..runtime.messages import as_run_error
-from .context import nodes_that_reboot_to_grow, wait_for_steps, warn_of_deviation
+from .context import wait_for_steps, warn_of_deviation
 from .hook_pairs import HookPairs, ResourcesOf, start_heartbeat
 from .preparation import NodeHooks, Preparation
 
@@ -51,12 +51,15 @@ class PowerBehavior:
 class MachineHooks(NodeHooks):
     """Drains and shuts down a node before its platform powers the machine off."""
 
-    def __init__(self, pairs: HookPairs, preparation: Preparation, power: PowerBehavior) -> None:
+    def __init__(
+        self, pairs: HookPairs, preparation: Preparation, power: PowerBehavior, rebooting: Collection[str]
+    ) -> None:
+        """``rebooting`` names the nodes on which a volume fills its larger disk only at a boot."""
         super().__init__(pairs, preparation)
         self._power = power
         self._blank_machines = blank_machines(self._topology, self._state.configured)
         self._growing = self._context.growing
-        self._rebooting = nodes_that_reboot_to_grow(self._topology, self._state, self._growing)
+        self._rebooting = rebooting
         self._updated: set[str] = set()
         self._started: list[Node] = []  # the stopped control planes that change without a slot
         self._grown = {name: Once(partial(self._grow_without_update, name)) for name in self._growing}

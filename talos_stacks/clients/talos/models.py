@@ -4,6 +4,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from talos_stacks.clients.talos.gen import machine_pb2
+lazy from talos_stacks.machinery.releases import versions
 
 
 class ApplyMode(Enum):
@@ -60,6 +61,11 @@ class Version:
     platform: str
     mode: str
     rbac: bool
+
+    @property
+    def release(self) -> versions.Version | None:
+        """The release in the tag, or None if the tag names none."""
+        return versions.parse_tag(self.tag)
 
 
 @dataclass(frozen=True)

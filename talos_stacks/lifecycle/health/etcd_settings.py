@@ -15,7 +15,7 @@ from talos_stacks.lifecycle.health.propagation import is_pending
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.machinery.arguments import managed_arguments
 from talos_stacks.machinery.releases.talos_features import restarts_etcd_to_apply
-from talos_stacks.machinery.releases.versions import Version, parse_tag
+from talos_stacks.machinery.releases.versions import Version
 
 _MEMBERSHIP_FLAGS = {"advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster", "initial-cluster-state"}
 """Talos sets these unless the config does."""
@@ -27,7 +27,7 @@ async def unmet(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     An etcd that Talos has not started passes, because it starts with the current settings.
     """
     client = await client_pool.client(machine)
-    talos = parse_tag((await client.version()).tag)
+    talos = (await client.version()).release
     if talos is None or not restarts_etcd_to_apply(talos):
         return None
     desired, started = await _read(client, "EtcdSpecs"), await _read(client, "EtcdServiceSpecs")

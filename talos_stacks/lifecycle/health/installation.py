@@ -14,16 +14,14 @@ from talos_stacks.clients.talos import Client, Code, TalosError, hardware
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as InstallStatus
 from talos_stacks.clients.talos.models import Stage
+from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.lifecycle.health.propagation import active_config
 from talos_stacks.lifecycle.health.pulling import INSTALLER, FailedPull, logged_error
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.machineconfig.disk_settings import volume_settings
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.releases.talos_features import Since, keeps_installer_failure, waits_for_tpm_lock
-from talos_stacks.machinery.releases.versions import parse_tag
 
-RECONFIGURE = "TALOS_STACKS_RECONFIGURE"
-"""The environment variable that names, separated by commas, the nodes that may get a config without verification."""
 UNVERIFIED = "claims to be in maintenance mode, but may be an impostor at the address of a configured node"
 
 
@@ -131,7 +129,7 @@ async def _keeps_failure(client: Client, failure: str) -> bool:
 
 
 async def _runs(client: Client, feature: Since) -> bool:
-    version = parse_tag((await client.version()).tag)
+    version = (await client.version()).release
     return version is not None and feature(version)
 
 

@@ -11,7 +11,6 @@ from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.errors import redact
 from talos_stacks.clients.talos.models import EtcdMembership, MembershipPhase, Service
 from talos_stacks.machinery.releases.talos_features import reports_etcd_membership
-from talos_stacks.machinery.releases.versions import parse_tag
 
 JOIN_FAILURE = "failed to build initial etcd cluster"
 """The error of an etcd service that has tried to join for 30 minutes (Talos 1.14: services/etcd.go)."""
@@ -102,7 +101,7 @@ async def read_local_etcd(client: Client) -> LocalEtcd:
     local = LocalEtcd(client.address, (await client.services()).get("etcd"))
     if local.running:
         return local
-    talos = parse_tag((await client.version()).tag)
+    talos = (await client.version()).release
     if talos is None or not reports_etcd_membership(talos):
         return local
     return LocalEtcd(client.address, local.service, await client.etcd_membership())

@@ -19,7 +19,7 @@ from talos_stacks.machineconfig.diff import compare, parse_documents
 from talos_stacks.machineconfig.impact import effects_of_texts, with_apply_mode
 from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machinery import ConfigError
-from talos_stacks.machinery.releases.versions import Version, parse_tag
+from talos_stacks.machinery.releases.versions import Version
 
 
 async def stage_and_reboot(
@@ -118,7 +118,7 @@ class ConfigChange:
                 if stage is Stage.INSTALLING or (stage is Stage.BOOTING and await unattended_installation(client)):
                     return []  # The installation ends with a reboot, and an earlier one would lose the config.
                 dry_run = await client.apply(self._config, mode=ApplyMode.AUTO, dry_run=True)
-                running = parse_tag((await client.version()).tag) or talos
+                running = (await client.version()).release or talos
                 effects = effects_of_texts(await client.machine_configuration(), self._config, running.minor)
             except TalosError as error:
                 if error.code is Code.INVALID_ARGUMENT:

@@ -25,7 +25,6 @@ from talos_stacks.lifecycle.node.spec import Outage
 from talos_stacks.machineconfig.impact import effects_of_texts
 from talos_stacks.machineconfig.impact_table import ETCD_SETTINGS
 from talos_stacks.machinery.releases.talos_features import restarts_etcd_to_apply
-from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.machinery.sections import parse_shared
 
 _IMAGE = ("cluster", "etcd", "image")
@@ -53,7 +52,7 @@ async def _restarts_etcd(task: Outage, config: str, client_pool: ClientPool, wai
     async def query() -> bool | Unknown:
         try:
             client = await client_pool.client(task.machine)
-            talos = parse_tag((await client.version()).tag)
+            talos = (await client.version()).release
             if talos is None or not restarts_etcd_to_apply(talos):
                 return False
             effects = effects_of_texts(await client.machine_configuration(), config, talos.minor)

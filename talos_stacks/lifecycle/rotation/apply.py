@@ -24,7 +24,7 @@ from talos_stacks.lifecycle.rotation.steps import Pairs
 from talos_stacks.lifecycle.workload import decision
 from talos_stacks.lifecycle.workload.spec import DEFAULT_WORKLOAD_CHECK, WorkloadCheck
 from talos_stacks.machinery.clients import issue_identity
-from talos_stacks.machinery.releases.versions import Version, parse_tag
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.machinery.secrets import KeyPair
 
 LIFETIME = timedelta(hours=24)
@@ -99,7 +99,7 @@ class ConfigUpdater:
 
         async def query() -> Version | Unmet | None:
             try:
-                return parse_tag((await (await self.newest.client(machine)).version()).tag)
+                return (await (await self.newest.client(machine)).version()).release
             except TalosError as error:
                 return Unmet(error.message, error.hint, "the node to report its Talos version")
 

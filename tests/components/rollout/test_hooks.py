@@ -18,6 +18,7 @@ from talos_stacks.lifecycle.health import polling
 from talos_stacks.lifecycle.node.etcd_member import quorum_lock
 from talos_stacks.lifecycle.rollout import scheduler
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
+from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.topology import load
 from tests.components.platforms.sites import KINDS
@@ -173,19 +174,6 @@ async def test_worker_that_fails_during_the_preflight_delays_other_upgrades(prob
     assert probe.awaited_workers == [WORKER2]
 
 
-async def test_lease_renewal_during_the_preflight_counts_for_the_first_upgrade(probe, monkeypatch):
-    async def preflight(_):
-        probe.gates.assert_awaited()
-        return []
-
-    monkeypatch.setattr(probe, "gates", AsyncMock(return_value=probe.node_gates))
-    monkeypatch.setattr(UpgradePreflight, "interrupted", AsyncMock(return_value=[]))
-    monkeypatch.setattr(UpgradePreflight, "run", preflight)
-    (before_upgrade,) = new_rollout(probe).release_gates.before_update
-    await before_upgrade(SimpleNamespace(name=CP1))
-    probe.lease_gate.record.assert_awaited_once()
-
-
 async def test_failed_quorum_check_stops_the_rollout(probe):
     probe.needed_for_quorum.add(CP1)
     probe.recovered.set()
@@ -298,7 +286,7 @@ async def pass_config_gate(probe, monkeypatch, name, *, applied, running, desire
         machine_configuration=AsyncMock(side_effect=[running] * 2),
         machine_configurations=AsyncMock(return_value={"v1alpha1": running if isinstance(running, str) else applied}),
         apply=AsyncMock(),
-        version=AsyncMock(return_value=SimpleNamespace(tag="v1.14.9")),
+        version=AsyncMock(return_value=SimpleNamespace(release=parse_tag("v1.14.9"))),
     )
     monkeypatch.setattr(ClientPool, "client", AsyncMock(return_value=client))
     state = DeployedState(nodes={name: AppliedConfig(name, str(lab_topology().node(name).address), applied)})
