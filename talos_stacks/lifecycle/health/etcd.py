@@ -16,9 +16,10 @@ from talos_stacks.core import progress
 lazy from talos_stacks.clients.kubernetes import Client as KubernetesClient
 lazy from talos_stacks.clients.kubernetes import KubernetesError, Node
 lazy from talos_stacks.clients.talos.errors import NO_RESPONSE, ProxiedError, ignore_lost_connection
+lazy from talos_stacks.core.environment import RECONFIGURE
 lazy from talos_stacks.lifecycle.health import clocks, installation, quorum
 lazy from talos_stacks.lifecycle.health.conditions import Condition, in_maintenance
-lazy from talos_stacks.lifecycle.health.installation import RECONFIGURE, may_reconfigure
+lazy from talos_stacks.lifecycle.health.installation import may_reconfigure
 lazy from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 lazy from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView, rejoin_command
 lazy from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until
