@@ -3,7 +3,7 @@
 import asyncio
 import inspect
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
@@ -16,7 +16,8 @@ ALWAYS = math.inf
 class Call:
     """A call such as `Reset w1`, `MachineStatuses cp1`, `cordon w1`, `evict app-w1` or `list pods`.
 
-    ``server`` is the machine that got it. ``request`` is the protobuf message or the JSON body.
+    ``server`` is the machine that got it. ``request`` is the protobuf message or the JSON body, and ``query``
+    has the parameters of a URL.
     """
 
     name: str
@@ -24,6 +25,7 @@ class Call:
     server: str
     request: object
     is_change: bool
+    query: Mapping = frozendict()
 
     def __str__(self):
         return f"{self.name} {self.target}"

@@ -39,7 +39,7 @@ async def serve(machine, request, body):
         cluster.workloads.reconcile()
         return handler()
 
-    call = Call(name, target, server=machine.name, request=body, is_change=is_change)
+    call = Call(name, target, server=machine.name, request=body, is_change=is_change, query=request.url.params)
     try:
         return await cluster.serve(call, respond)
     except HttpError as error:

@@ -128,6 +128,12 @@ async def nodes(client: Client) -> Iterator[Node]:
     return map(Node.of, (await client.get(_NODES))["items"])
 
 
+async def first_nodes(client: Client, limit: int) -> tuple[list[Node], bool]:
+    """Return the first page of the list, and whether it has all Nodes."""
+    page = await client.get(_NODES, limit=str(limit))
+    return list(map(Node.of, page["items"])), not (page.get("metadata") or {}).get("continue")
+
+
 async def read(client: Client, name: str) -> Node:
     return Node.of(await client.get(f"{_NODES}/{name}"))
 

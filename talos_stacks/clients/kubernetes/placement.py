@@ -4,12 +4,14 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.kubernetes.client import Client
-from talos_stacks.clients.kubernetes.nodes import Node, nodes
+from talos_stacks.clients.kubernetes.nodes import Node, first_nodes, nodes
 from talos_stacks.clients.kubernetes.objects import Object
 from talos_stacks.clients.kubernetes.pods import Pod, is_meant_for, is_pinned, meets_terms, tolerates, without_labels
 from talos_stacks.clients.kubernetes.volumes import claimed_volumes, is_stored_on
 
 CORDON_TAINT = "node.kubernetes.io/unschedulable"
+_SAMPLE = 20
+"""Most pods fit one of this many Nodes. The whole list can be megabytes, and every drain would read it."""
 
 
 @dataclass(frozen=True)
@@ -36,14 +38,18 @@ class Placement:
         self._client = client
         self._node = node
         self._change = change
+        self._sample: Sequence[Node] | None = None
         self._listed: Sequence[Node] | None = None
 
     async def has_node_for(self, pod: Pod) -> bool:
         """Return whether a ready Node accepts the pod's replacement now, provided that it has room."""
         spec = _unscheduled(pod)
         ignores_cordon = tolerates(spec, CORDON_TAINT, "", "NoSchedule")
-        available = (node for node in await self._ready_nodes() if ignores_cordon or not node.unschedulable)
-        return any(is_meant_for(spec, node) for node in available)
+
+        def accepts(node: Node) -> bool:
+            return node.ready and (ignores_cordon or not node.unschedulable) and is_meant_for(spec, node)
+
+        return any(map(accepts, await self._first_nodes())) or any(map(accepts, await self._ready_nodes()))
 
     async def is_bound(self, pod: Pod) -> bool:
         """Return whether a pod has no Node but its own to go to, whatever this change does to the others.
@@ -72,10 +78,17 @@ class Placement:
             and _extended_resources(spec) <= node.resources
         )
 
+    async def _first_nodes(self) -> Sequence[Node]:
+        if self._sample is None:
+            self._sample, is_complete = await first_nodes(self._client, _SAMPLE)
+            if is_complete:
+                self._listed = self._sample
+        return self._sample
+
     async def _ready_nodes(self) -> Sequence[Node]:
         if self._listed is None:
-            self._listed = [node for node in await nodes(self._client) if node.ready]
-        return self._listed
+            self._listed = list(await nodes(self._client))
+        return [node for node in self._listed if node.ready]
 
 
 def _unscheduled(pod: Pod) -> Object:

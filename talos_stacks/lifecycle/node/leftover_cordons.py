@@ -54,6 +54,11 @@ async def remove_leftover_cordons(
     return True
 
 
+def has_leftover(node: Node) -> bool:
+    """Return whether a Node has anything that `remove_leftover_cordons` may remove."""
+    return CORDON in node.annotations or COMMAND in node.annotations
+
+
 async def _clean_up(
     api: Client, node: Node, machine: NodeRef, credentials: Credentials, report: Report, occasion: Occasion
 ) -> None:

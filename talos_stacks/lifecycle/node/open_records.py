@@ -66,13 +66,15 @@ _END_HOLD = "`up` continues with that once the node's hold ends"
 class OpenRecords:
     """The records of a cluster, and the Node of each machine that has one.
 
-    ``workloads`` has each record of the workload check, with only the workloads that lack pods now.
+    ``workloads`` has each record of the workload check, with only the workloads that lack pods now. ``listed`` has
+    all Nodes.
     """
 
     records: Sequence[OpenRecord]
     nodes: Mapping[str, Node]
     rollouts: unverified.Rollouts = field(default_factory=dict)
     workloads: Sequence[RecoveryRecord] = ()
+    listed: Sequence[Node] = ()
 
     @classmethod
     def of(cls, machines: Iterable[Addressable], listed: Sequence[Node]) -> OpenRecords:
@@ -80,7 +82,7 @@ class OpenRecords:
         addresses = {machine.name: str(machine.address) for machine in machines}
         matched = nodes.match(addresses, [node for node in listed if not node.is_foreign])
         records = [record for name, node in matched.items() for record in _own_records(name, node)]
-        return cls(records, matched)
+        return cls(records, matched, listed=listed)
 
     @classmethod
     async def read(cls, api: Client, machines: Iterable[Addressable], listed: Sequence[Node]) -> OpenRecords:

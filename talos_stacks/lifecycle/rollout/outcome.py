@@ -22,6 +22,7 @@ from talos_stacks.lifecycle.manifests.run import wait_for_entries
 from talos_stacks.lifecycle.node.config_trial import is_on_trial
 from talos_stacks.lifecycle.node.kubernetes_node import MachineNode, poll_api
 from talos_stacks.lifecycle.node.lease_gate import LeaseGate
+from talos_stacks.lifecycle.node.leftover_cordons import has_leftover
 from talos_stacks.lifecycle.node.open_records import (
     GIVING_UP,
     STEPS,
@@ -164,7 +165,8 @@ class OutcomeCheck:
         has_entries = bool(records.records or self._changed.names)
         is_brief = has_entries and (is_partial or await self._is_repair(leaving))
         gates = RepeatedGates(self._topology, self._credentials, self._wait_options, is_brief=is_brief)
-        self.failures = await gates.run(records, self._changed, uncordon)
+        has_leftovers = isinstance(answer, Unknown) or any(map(has_leftover, records.listed))
+        self.failures = await gates.run(records, self._changed, uncordon if has_leftovers else None)
         if self.failures and not is_brief:
             await self.require_nothing_open()
 

@@ -59,6 +59,7 @@ class RecoveryGate:
         self._changing = self._list.changing
         self._history = self._list.history
         self._has_read = False
+        self._may_have_annotations = True
         self._lock = asyncio.Lock()
         self._requests = self._answered_requests = 0
         self._last_look: Sequence[Missing] = ()
@@ -300,9 +301,15 @@ class RecoveryGate:
         async with self._lock:
             if not self._has_read:
                 members, subject = self._list.control_planes, self._subject(machine)
-                found = await poll_api(client_pool, members, subject, wait_options, store.read_and_convert)
+                found = await poll_api(client_pool, members, subject, wait_options, self._read_store)
                 await self._list.read(client_pool, found)
                 self._has_read = True
+
+    async def _read_store(self, api: Client) -> dict[str, RecoveryRecord]:
+        """Only an earlier release keeps records on the Nodes, so they are listed only until none has one."""
+        annotated = await store.find_annotated(api) if self._may_have_annotations else []
+        self._may_have_annotations = bool(annotated)
+        return await store.read_and_convert(api, annotated)
 
     async def _end(self, client_pool: ClientPool, record: RecoveryRecord, missing: Sequence[Missing] | None) -> None:
         await self._list.end(client_pool, record, missing)

@@ -31,9 +31,15 @@ async def read(api: Client, listed: Iterable[Node] = ()) -> dict[str, RecoveryRe
     return records
 
 
-async def read_and_convert(api: Client) -> dict[str, RecoveryRecord]:
+async def find_annotated(api: Client) -> list[Node]:
+    """Return the Nodes on which an earlier release has left records."""
+    return [node for node in await nodes.nodes(api) if former_workload_records(node.annotations)]
+
+
+async def read_and_convert(api: Client, annotated: Sequence[Node] | None = None) -> dict[str, RecoveryRecord]:
     """Return all records, and move those of an earlier release from the Nodes into the ConfigMap."""
-    annotated = [node for node in await nodes.nodes(api) if former_workload_records(node.annotations)]
+    if annotated is None:
+        annotated = await find_annotated(api)
     records = await read(api, annotated)
     with contextlib.suppress(KubernetesError):  # etcd may have an alarm. The next run then converts them.
         for node in annotated:

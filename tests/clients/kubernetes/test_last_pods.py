@@ -114,6 +114,15 @@ async def test_last_pod_stays_if_the_other_node_is_cordoned(memory, replicas):
     await assert_stops(memory, shop, guard_of(replicas))
 
 
+@pytest.mark.parametrize("has_node", [False, True])
+async def test_single_replica_looks_for_its_node_beyond_the_first_page(memory, has_node):
+    shop = selecting(memory, 1)
+    for number in range(3, 30):
+        memory.add(f"w{number}", "worker")
+    memory.workloads.label("w29", **POOL if has_node else {})
+    await (assert_evicts_at_once if has_node else assert_stops)(memory, shop, guard_of(1, labels={"pool"}))
+
+
 async def test_last_pod_stays_if_the_other_node_is_full_and_also_in_a_repeated_drain(memory):
     shop = gather_on_w1(memory)
     memory.workloads.capacity = 0

@@ -48,7 +48,7 @@ from tests.memory_cluster.machine import CLUSTER_NAME, KUBERNETES, VERSION
 from tests.versions import CONTRACT_1_13
 
 NODES = ("cp1", "w1", "w2", "w3")
-_MACHINES = (*NODES, "cp2", "cp3")
+_MACHINES = (*NODES, "cp2", "cp3", *(f"w{number}" for number in range(4, 50)))
 """The machines in the order of their addresses."""
 
 

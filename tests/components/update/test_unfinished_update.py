@@ -100,6 +100,7 @@ def read_back(program, finished=None):
 
 
 async def test_state_has_the_targets_from_the_beginning_until_the_nodes_are_checked(program):
+    program.nodes.kubernetes.cordon(WORKER, CORDON)
     update = await begin(program)
     assert read_back(program) == BegunUpdate(OPEN_TARGETS, is_unfinished=True, growing=(WORKER,))
     assert WRITTEN_BY in program.stored and program.stored[KNOWN_FINDINGS] == ["old"]
@@ -132,6 +133,7 @@ async def test_preview_leaves_the_record_unknown(program):
     ids=["new cluster", "no control plane", "migration"],
 )
 async def test_update_without_a_way_back_stores_only_its_release(program, state, topology):
+    program.nodes.kubernetes.cordon(WORKER, CORDON)
     assert await finish(program, await begin(program, state, topology)) is None
     assert (program.stored, list(program.registered)) == ({}, [WRITTEN_BY])
     assert program.uncordon.await_count == state.is_bootstrapped
@@ -156,6 +158,7 @@ async def test_update_fails_while_its_own_cordon_remains(program):
 )
 async def test_partial_update_does_not_finish_the_work_of_an_earlier_one(program, earlier, stays_open, monkeypatch):
     monkeypatch.setenv("PULUMI_OPTION_TARGET", "**dns")
+    program.nodes.kubernetes.cordon(WORKER, CORDON)
     finished = await finish(program, await begin(program, replace(STATE, begun=earlier)))
     assert read_back(program, finished).is_unfinished is stays_open
     program.uncordon.assert_awaited_once()
