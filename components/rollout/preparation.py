@@ -246,10 +246,16 @@ class Preparation(RolloutPart):
 
     async def _prepare_upgrades(self) -> Sequence[str]:
         await self._pairs.shared_drain.pull_settings.apply_to_all(StepKind.UPGRADE)
-        await self._gates.probe.gates()  # Renewals count from now on, so the first node's can come during the pull.
-        interrupted = await self._preflight.run()
+        interrupted, _ = await asyncio.gather(self._preflight.run(), self._order_control_planes())
         self._gates.survey.refresh("worker")  # Workers may have been queued since long before the preflight ended.
         return interrupted
+
+    async def _order_control_planes(self) -> None:
+        """Use the time of the pull. The gates of each node read the cluster again."""
+        for node in self._topology.controlplanes:
+            if await self._pairs.planner.has_step(node, StepKind.UPGRADE):
+                await self._gates.scheduler.look_ahead()
+                return
 
     async def _repair_nodes(self) -> None:
         """In a partial update, only a node's own hook shows that Pulumi has selected it for an upgrade."""

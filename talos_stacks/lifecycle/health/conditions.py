@@ -170,7 +170,7 @@ async def _booted(client_pool: ClientPool, machine: Addressable) -> Unmet | None
         raise
     if status.stage is Stage.RUNNING:
         return None
-    stage = _describe_stage(status)
+    stage = describe_stage(status)
     with contextlib.suppress(TalosError):
         if obstacle := await installation.boot_obstacle(await client_pool.client(machine)):
             return Unmet(f"{stage}; {obstacle.seen}", obstacle.hint)  # not final: this update may still repair it
@@ -191,10 +191,10 @@ async def _ready(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
     status = await (await client_pool.client(machine)).machine_status()
     if status.stage is Stage.RUNNING and status.ready:
         return None
-    return Unmet(_describe_stage(status), f"see `talosctl -n {machine.address} dmesg`")
+    return Unmet(describe_stage(status), f"see `talosctl -n {machine.address} dmesg`")
 
 
-def _describe_stage(status: MachineStatus) -> str:
+def describe_stage(status: MachineStatus) -> str:
     reasons = "; ".join(f"{name}: {reason}" for name, reason in status.unmet)
     return f"the machine stage is {status.stage.name.lower().replace('_', ' ')}" + (f" ({reasons})" if reasons else "")
 

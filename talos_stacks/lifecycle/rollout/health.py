@@ -305,6 +305,12 @@ class HealthSurvey:
             self._results[role] = Once(lambda: self._probe.find_unhealthy(self._nodes_of(role)))
         return await self._results[role]()
 
+    async def look_ahead(self, role: MachineType) -> None:
+        """Probe a role before it is needed. The result counts only if all are healthy, so that no node skips a gate."""
+        result = Once(lambda: self._probe.find_unhealthy(self._nodes_of(role)))
+        if role not in self._results and not await result():
+            self._results.setdefault(role, result)
+
     async def is_unhealthy(self, node: Node) -> bool:
         """Return whether the node was unhealthy when its role was probed."""
         return node.name in await self.unhealthy(node.machine_type)

@@ -146,15 +146,16 @@ class NodeRunner:
 
     async def _pass_gates_before(self, operation: NodeOperation) -> None:
         change = await self._pass_cluster_gates(operation) if operation.needs_slot else None
-        if operation.config and self._config_gates:
+        config_gates = self._config_gates if operation.config else None
+        # The gates of a config wait for the node to change, for example at the end of a trial.
+        async with nullcontext() if config_gates else shared_connections():
             await self._record_lease(operation)
-            await self._pass_config_gates(operation, self._config_gates)
-        elif operation.needs_slot:
-            async with shared_connections():
-                await self._record_lease(operation)
+            if config_gates:
+                await self._pass_config_gates(operation, config_gates)
+            elif operation.needs_slot:
                 await self._effects.record(operation.node)
-        if change and not operation.is_joining:
-            await (await self._probe.gates()).recovery.record(operation.node, change)
+            if change and not operation.is_joining:
+                await (await self._probe.gates()).recovery.record(operation.node, change)
 
     async def _pass_cluster_gates(self, operation: NodeOperation) -> Change:
         node, gates = operation.node, await self._probe.gates()
@@ -224,13 +225,15 @@ class NodeRunner:
             await self._config_gates.wait_for_network(node)
         gates = await self._probe.gates()
         leases, recovery = gates.leases, gates.recovery
-        try:
-            await self._pass_health_gate(operation)
-        except NotReady:
-            if operation.is_joining:
-                await leases.mark(node)
-            raise
-        await leases.confirm(node)
+        # Without a reboot, the change may still be taking effect, and only a new connection would notice that.
+        async with shared_connections() if operation.has_restarted else nullcontext():
+            try:
+                await self._pass_health_gate(operation)
+            except NotReady:
+                if operation.is_joining:
+                    await leases.mark(node)
+                raise
+            await leases.confirm(node)
         if operation.is_joining:
             recovery.expect(node)
         if recovery.is_required(node):
@@ -246,13 +249,11 @@ class NodeRunner:
 
     async def _pass_health_gate(self, operation: NodeOperation) -> None:
         node = operation.node
-        # Without a reboot, the change may still be taking effect, and only a new connection would notice that.
-        async with shared_connections() if operation.has_restarted else nullcontext():
-            await self._probe.wait_until_healthy(node)
-            await (await self._probe.gates()).leases.wait(node, has_restarted=operation.has_restarted)
-            if operation.prior.was_ready or await self._joins_ready_nodes(operation):
-                await self._probe.wait_until_ready(node)
-            await self._effects.wait(node)
+        await self._probe.wait_until_healthy(node)
+        await (await self._probe.gates()).leases.wait(node, has_restarted=operation.has_restarted)
+        if operation.prior.was_ready or await self._joins_ready_nodes(operation):
+            await self._probe.wait_until_ready(node)
+        await self._effects.wait(node)
         if operation.prior.was_serving:
             await self._restore_workload(operation)  # before the next drain, and before a soak
 

@@ -193,6 +193,10 @@ class RolloutScheduler:
             raise
         return priority > _UNHEALTHY
 
+    async def look_ahead(self) -> None:
+        """Find the order of the control planes, while the first one waits for something else. This passes no gate."""
+        await asyncio.gather(self._survey.look_ahead("controlplane"), self._repair_order(), self._vip_holders())
+
     def require_no_failure(self, node: Node) -> None:
         """Release the node's slot and raise RolloutStopped if a node has failed."""
         if self._failed_node:

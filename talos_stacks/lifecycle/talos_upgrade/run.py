@@ -12,7 +12,7 @@ from talos_stacks.clients.talos.models import InstallResult
 from talos_stacks.clients.talos.pool import Addressable, ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
-from talos_stacks.lifecycle.health.conditions import READY, in_maintenance
+from talos_stacks.lifecycle.health.conditions import READY, describe_stage, in_maintenance
 from talos_stacks.lifecycle.health.installation import diskless_tpm_volume, reconfigure_hint
 from talos_stacks.lifecycle.health.polling import (
     FAST_BACKOFF,
@@ -98,10 +98,8 @@ class Observer:
         hint = _REVERT_HINT if marker and marker.image == self._release.image else _REPAIR_HINT
 
         async def check(client_pool: ClientPool, machine: Addressable) -> Unmet | None:
-            if is_ready(await (await self._client()).machine_status(), marker):
-                return None
-            unmet = await READY.check(client_pool, machine)
-            return unmet and replace(unmet, hint=hint)
+            status = await (await client_pool.client(machine)).machine_status()
+            return None if is_ready(status, marker) else Unmet(describe_stage(status), hint)
 
         probe = partial(replace(READY, check=check).unmet, self._client_pool, self._machine)
         await poll_until(self._machine, probe, replace(self._wait_options, backoff=_READY_BACKOFF))

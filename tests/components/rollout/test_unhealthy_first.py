@@ -29,3 +29,11 @@ async def test_survey_keeps_its_result_until_refreshed(probe):
     assert await survey.unhealthy("worker") == set()
     survey.refresh("worker")
     assert await survey.unhealthy("worker") == {WORKERS[0]}
+
+
+async def test_early_survey_lets_no_node_skip_a_gate(probe):
+    survey = HealthSurvey(probe, lab_topology().nodes)
+    probe.unhealthy.add(CONTROL_PLANES[0])
+    await survey.look_ahead("controlplane")
+    probe.unhealthy.clear()
+    assert await survey.unhealthy("controlplane") == set()
