@@ -15,9 +15,9 @@ from pathlib import Path
 
 from talos_stacks.core import limits
 from talos_stacks.findings import Finding, Location, join_names
-from talos_stacks.machineconfig.model import project_path
 from talos_stacks.project import DATA, LOCK_FILE
 from talos_stacks.project.lock import ProjectLock, digest, file_history
+lazy from talos_stacks.machineconfig.model import project_path
 
 BUILT_IN_ROOT = DATA / "patches"
 DISABLED = ".disabled"

@@ -11,11 +11,11 @@ from pathlib import Path
 
 from talos_stacks.findings import Finding, Location, nearest
 from talos_stacks.machineconfig.built_in import DISABLED, VERSION_GUARD
-from talos_stacks.machineconfig.model import project_path
 from talos_stacks.topology import Node, Topology, TopologyError, load, stackfile
 from talos_stacks.topology.hints import SCHEMATIC_HINT
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
+lazy from talos_stacks.machineconfig.model import project_path
 
 MANIFESTS = "manifests"
 _TOP_FOLDERS = ("all", "controlplane", "worker", "role", "zone", "platform", "stack", "node", MANIFESTS)

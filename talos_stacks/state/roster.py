@@ -2,18 +2,24 @@
 
 import re
 from collections.abc import Iterable
+from pathlib import Path
 
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
 from talos_stacks.core.secrets.masking import is_secret_name
 lazy from talos_stacks.clients.talos import decode
+lazy from talos_stacks.core import limits
 lazy from talos_stacks.machineconfig import Plan
 lazy from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
+lazy from talos_stacks.machineconfig.layers import layer_folders, patch_files_in
 lazy from talos_stacks.machineconfig.model import Patch
 lazy from talos_stacks.machineconfig.placeholder import has_placeholder
+lazy from talos_stacks.machineconfig.plan import unchecked_plan
 lazy from talos_stacks.state.deployed import DeployedState
-lazy from talos_stacks.topology import Node
+lazy from talos_stacks.topology import Node, Topology
 
 _IDENTITY_FIELDS = re.compile(r"clusterName|HostnameConfig|(?<!kubernetes\.io/)hostname\b")
+_PRINTS = re.compile(r"\{\{|\{%[-+]?\s*(?!(?:if|elif|else|endif|for|endfor)\b)\w")
+"""Template code that does more than to choose or repeat the file's own text."""
 
 
 def recorded_roster(state: DeployedState) -> Roster:
@@ -25,6 +31,17 @@ def desired_roster(plan: Plan) -> Roster:
     """Return the identity that the files give each node, including those that retire."""
     nodes = (*plan.topology.nodes, *plan.topology.retiring)
     return Roster({node.name: (_desired_identity(plan, node),) for node in nodes})
+
+
+def roster_of_files(topology: Topology, patches: Path) -> Roster:
+    """Return the ``desired_roster`` of a project. An error in a patch must not block a repair, and is ignored.
+
+    Rendering is slow, so it needs a patch of the project that names a field of the identity, or that prints anything.
+    """
+    folders = {folder for node in topology.nodes for folder in layer_folders(topology, node)}
+    if any(_may_render_identity(file) for folder in folders for file in patch_files_in(patches, folder)):
+        return desired_roster(unchecked_plan(topology, patches)[0])
+    return Roster({node.name: (_default_identity(topology, node),) for node in (*topology.nodes, *topology.retiring)})
 
 
 def update_roster(plan: Plan, state: DeployedState) -> Roster:
@@ -68,7 +85,19 @@ def _desired_identity(plan: Plan, node: Node) -> MachineIdentity:
         final = build_shared_config(plan.topology, node, patches)
         if isinstance(final, FinalConfig):
             return decode.machine_identity(final.text)
-    return MachineIdentity(plan.topology.name, node.name, node.machine_type)
+    return _default_identity(plan.topology, node)
+
+
+def _default_identity(topology: Topology, node: Node) -> MachineIdentity:
+    return MachineIdentity(topology.name, node.name, node.machine_type)
+
+
+def _may_render_identity(file: Path) -> bool:
+    try:
+        source = limits.read_text(file, errors="replace")
+    except OSError:  # Rendering decides what a large or unreadable file means.
+        return True
+    return bool(_IDENTITY_FIELDS.search(source) or _PRINTS.search(source))
 
 
 def _may_set_identity(patches: Iterable[Patch]) -> bool:

@@ -12,7 +12,7 @@ from talos_stacks.lifecycle.updates.differences import compare
 from talos_stacks.machineconfig import Patch
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.state.deployed import DeployedState
-from talos_stacks.state.roster import desired_roster, recorded_roster, update_roster
+from talos_stacks.state.roster import desired_roster, recorded_roster, roster_of_files, update_roster
 from tests.cli.states import with_configs
 from tests.components.changes.support import ROOT, change_of, deployed_resources, edit_node, lab_plan, read_state
 from tests.documents import document
@@ -62,6 +62,33 @@ def test_cluster_name_of_a_waived_patch_counts(tmp_path):
     plan = lab_plan(lambda cluster: cluster.update(waivers=waivers), patches)
     assert desired_roster(plan).identities[WORKER] == (MachineIdentity("Old_Name", WORKER, "worker"),)
     assert update_roster(plan, read_state(deployed_resources(plan))) == desired_roster(plan)
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "cluster"),
+    [
+        ("all/70.yaml", document("KubeClusterConfig", clusterName="other"), "other"),
+        (
+            "worker/70.yaml.j2",
+            "apiVersion: v1alpha1\nkind: KubeClusterConfig\n{{ 'cluster' ~ 'Name' }}: other",
+            "other",
+        ),
+        ("all/70.yaml.j2", "{{ undefined }}", "lab"),
+    ],
+)
+def test_identity_in_the_files_comes_from_the_rendered_patches(tmp_path, name, text, cluster):
+    (tmp_path / "patches" / name).parent.mkdir(parents=True)
+    (tmp_path / "patches" / name).write_text(text)
+    identities = roster_of_files(lab_plan().topology, tmp_path / "patches").identities
+    assert identities[WORKER] == (MachineIdentity(cluster, WORKER, "worker"),)
+
+
+def test_patches_that_cannot_set_an_identity_are_not_rendered(tmp_path, monkeypatch):
+    (tmp_path / "all").mkdir()
+    (tmp_path / "all/70.yaml.j2").write_text("{% if node.zone %}\nmachine: {sysctls: {a: b}}\n{%- endif %}")
+    monkeypatch.setattr("talos_stacks.state.roster.unchecked_plan", None)
+    plan = lab_plan()
+    assert roster_of_files(plan.topology, tmp_path) == desired_roster(plan)
 
 
 def test_names_elsewhere_in_a_config_are_not_its_identity():

@@ -26,11 +26,10 @@ lazy from talos_stacks.lifecycle.health.polling import WaitOptions
 lazy from talos_stacks.lifecycle.node.spec import NodeRef
 lazy from talos_stacks.lifecycle.node.task_inputs import possible_members, use_routes
 lazy from talos_stacks.lifecycle.snapshots.storage import SnapshotError
-lazy from talos_stacks.machineconfig.plan import unchecked_plan
 lazy from talos_stacks.project.release import describe_newer_state
 lazy from talos_stacks.state.deployed import DeployedState
 lazy from talos_stacks.state.kept_settings import with_machine_zones
-lazy from talos_stacks.state.roster import desired_roster, recorded_roster
+lazy from talos_stacks.state.roster import recorded_roster, roster_of_files
 lazy from talos_stacks.topology import Node, Topology
 
 type _Credentials = Credentials
@@ -171,13 +170,7 @@ def _expected_machines(stack: StackFile, topology: Topology, deployed: DeployedS
     recorded = recorded_roster(deployed) if deployed else Roster()
     if all(node.name in recorded.identities for node in (*topology.nodes, *topology.retiring)):
         return recorded
-    return recorded | desired_machines(stack, topology).without(recorded.identities)
-
-
-def desired_machines(stack: StackFile, topology: Topology) -> Roster:
-    """Return the identities that the files describe. An error in a patch must not block a repair, and is ignored."""
-    plan, _ = unchecked_plan(topology, stack.patches)
-    return desired_roster(plan)
+    return recorded | roster_of_files(topology, stack.patches).without(recorded.identities)
 
 
 def _compare_with_state(context: ClusterContext, deployed: DeployedState) -> ClusterContext:
@@ -230,7 +223,7 @@ def _other_cluster_name(context: ClusterContext, deployed: DeployedState) -> str
     recorded = _cluster_names(context.credentials.roster.only(deployed.nodes))
     if not recorded or context.topology.name in recorded:
         return ""
-    if recorded & _cluster_names(desired_machines(context.stack, context.topology)):
+    if recorded & _cluster_names(roster_of_files(context.topology, context.stack.patches)):
         return ""
     return min(recorded)
 

@@ -16,7 +16,7 @@ from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.core.machine_identity import Roster
 from talos_stacks.engine import backend, recovery, stack_state
 from talos_stacks.engine.backend import CORRUPT_STATE
-from talos_stacks.engine.cluster.context import desired_machines, load_topology, run_async
+from talos_stacks.engine.cluster.context import load_topology, run_async
 from talos_stacks.engine.cluster.running_configs import RunningConfig, fetch_configs, read_talosconfig
 from talos_stacks.engine.labs import resume_command
 from talos_stacks.engine.passphrase import ask_for_passphrase
@@ -33,6 +33,7 @@ from talos_stacks.migration.secrets_source import check_rebuildable
 from talos_stacks.migration.talos import Machine
 from talos_stacks.migration.talos.run import secrets_of
 from talos_stacks.state import StateIndex, StateResource
+from talos_stacks.state.roster import roster_of_files
 from talos_stacks.topology import Topology
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 
@@ -87,7 +88,9 @@ def rebuild(target: PulumiStack, options: Options, talosconfig: Path, *, force: 
         raise CliError(f"{stack.path.name} has a foundation, which cannot be imported; see {_VM_MANUAL}")
     _require_subnet_of_forwards(stack, topology)
     _confirm(stack, target, topology, yes=options.yes)
-    bundle = _read_through_gateway(target, topology, desired_machines(stack, topology).for_updates(), credentials)
+    bundle = _read_through_gateway(
+        target, topology, roster_of_files(topology, stack.patches).for_updates(), credentials
+    )
     _prepare_state(stack, target, deployment, bundle, force=force)
     if left := stack.format_findings(check_rebuildable(topology)):
         raise CliError(
