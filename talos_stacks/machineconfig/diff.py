@@ -22,7 +22,8 @@ from talos_stacks.machineconfig.redaction import (
     secret_paths,
     unredacted,
 )
-from talos_stacks.machinery import ConfigError, parse_configuration
+from talos_stacks.machinery import ConfigError
+from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.yaml import emit
 from talos_stacks.machinery.yaml.load import load
 
@@ -74,7 +75,7 @@ def parse_documents(text: str) -> Documents:
 def normalize_configs(texts: Sequence[str], version: str) -> list[Documents]:
     """Normalize configs to the form that one Talos release writes. If it cannot decode all, return them unchanged."""
     try:
-        parsed = [parse_configuration(text, version) for text in texts]
+        parsed = [parse_shared(text, version) for text in texts]
     except ConfigError:
         return [parse_documents(text) for text in texts]
     sides = [[document.encode(config.release) for document in config.documents] for config in parsed]

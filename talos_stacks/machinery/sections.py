@@ -52,12 +52,12 @@ class SectionedConfig:
         return Configuration(tuple(documents), release)
 
 
-def parse_shared(text: str, *, lenient: bool = False) -> Configuration:
+def parse_shared(text: str, talos_version: str = "", *, lenient: bool = False) -> Configuration:
     """Return the result of ``parse_configuration``, with the sections that other nodes' configs have too."""
     sectioned = SectionedConfig(tuple(map(_split_text, _DOCUMENT_START.split(text))))
     if sectioned.text != text:
-        return parse_configuration(text, lenient=lenient)
-    return sectioned.parse("", lenient=lenient)
+        return parse_configuration(text, talos_version, lenient=lenient)
+    return sectioned.parse(talos_version, lenient=lenient)
 
 
 def _split_text(document: str) -> tuple[str, ...]:
