@@ -30,7 +30,9 @@ ENTRY_POINTS = {
     "a stack file with a secret": (READ_SECRET, {"yaml"}),
     "talos-stacks status, before it starts Pulumi": ("import talos_stacks.engine.status.exports", set()),
     "talos-stacks pulumi": ("import talos_stacks.engine.command", set()),
-    "talos-stacks lab": ("import talos_stacks.simulator.commands", {*RENDERING, "grpclib"}),
+    "talos-stacks lab": ("import talos_stacks.simulator.commands", set()),
+    "talos-stacks lab status": ("import talos_stacks.simulator.rehearsal.report", set()),
+    "a command for a cluster, before it starts Pulumi": ("import talos_stacks.engine.cluster.context", {"yaml"}),
     "provider": ("import talos_stacks.engine.plugin.server", {"grpc", "pulumi", "yaml"}),
     "program": ("import talos_stacks.components.stack", {*RENDERING, "grpc", "grpclib", "pulumi", "pulumiverse_talos"}),
     "program on OpenStack": (
@@ -108,7 +110,13 @@ def test_up_does_not_import_the_checks_of_earlier_stacks():
 
 
 def test_etcd_snapshot_does_not_import_the_code_that_changes_nodes():
-    code = f"{COMMAND.format('etcd')}.get_command(None, 'snapshot'); import sys; print(*sys.modules)"
+    code = (
+        "import sys, talos_stacks.lifecycle.snapshots.create, talos_stacks.lifecycle.health.etcd; print(*sys.modules)"
+    )
     modules = subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True).split()
-    assert "talos_stacks.cli.commands.etcd.snapshot" in modules
-    assert {"httpx", "talos_stacks.clients.kubernetes", "talos_stacks.engine.cluster.outages"}.isdisjoint(modules)
+    assert {
+        "httpx",
+        "jinja2",
+        "talos_stacks.clients.kubernetes",
+        "talos_stacks.lifecycle.health.conditions",
+    }.isdisjoint(modules)

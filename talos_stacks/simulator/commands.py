@@ -8,26 +8,24 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from talos_stacks.cli.options import Options, project_folder, selected_stack_ref
 from talos_stacks.core.console.terminal import print_progress, print_result
 from talos_stacks.core.errors import CliError
-from talos_stacks.engine.tools import ToolError
 from talos_stacks.findings import join_names
-from talos_stacks.project import stack_names
-from talos_stacks.project.environment import restore_environment
-from talos_stacks.project.ignored_files import restore_ignored_files
-from talos_stacks.simulator import control, settings
-from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.lab import lifecycle
-from talos_stacks.simulator.lab.exec import execute, hints_for_lab
-from talos_stacks.simulator.networking.namespace import NamespaceError
-from talos_stacks.simulator.rehearsal import bringup, report
-from talos_stacks.simulator.rehearsal.report import current_credentials
-from talos_stacks.simulator.run import STACK_NAME, Run
-from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
-lazy from talos_stacks.simulator.lab import proxmox
+lazy from talos_stacks.cli.options import Options, project_folder, selected_stack_ref
+lazy from talos_stacks.engine.tools import ToolError
+lazy from talos_stacks.project import stack_names
+lazy from talos_stacks.project.environment import restore_environment
+lazy from talos_stacks.project.ignored_files import restore_ignored_files
+lazy from talos_stacks.simulator import control, settings
+lazy from talos_stacks.simulator.errors import LabError
+lazy from talos_stacks.simulator.lab import lifecycle, proxmox
+lazy from talos_stacks.simulator.lab.exec import execute, hints_for_lab
+lazy from talos_stacks.simulator.networking.namespace import NamespaceError
+lazy from talos_stacks.simulator.rehearsal import bringup, report
+lazy from talos_stacks.simulator.rehearsal.report import current_credentials
+lazy from talos_stacks.simulator.run import STACK_NAME, Run
+lazy from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
 
-USER_ERRORS = (LabError, StackError, ToolError, NamespaceError, control.ControlError)
 """Errors that are printed without a traceback."""
 
 
@@ -50,7 +48,7 @@ def run_in_project(action: str, options: Options, arguments: Mapping[str, object
         raise CliError(f"{stack!r} is not a valid stack name")
     try:
         return HANDLERS[action](Selection(stack, project, settings.home(project)), **arguments)
-    except USER_ERRORS as error:
+    except (LabError, StackError, ToolError, NamespaceError, control.ControlError) as error:
         raise CliError(str(error)) from error
 
 

@@ -21,10 +21,10 @@ from urllib.parse import urlsplit
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.core.trees import walk
-from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint, fingerprints
-from talos_stacks.project.inventory import DISK_FIELDS, InventoryError, Record, read_records
-from talos_stacks.topology import stackfile
-from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
+lazy from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint, fingerprints
+lazy from talos_stacks.project.inventory import DISK_FIELDS, InventoryError, Record, read_records
+lazy from talos_stacks.topology import stackfile
+lazy from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
 
 _PORT_FIELDS = {
     "name": "name",

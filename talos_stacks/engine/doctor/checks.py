@@ -8,6 +8,7 @@ from talos_stacks.engine.doctor.backend import check_backend
 from talos_stacks.engine.doctor.cluster import check_deployed_cluster
 from talos_stacks.engine.doctor.platform import check_bmcs, check_hardware, check_platform
 from talos_stacks.engine.doctor.results import CheckTarget
+from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.findings import Finding
 
 _CHECKS = (
@@ -32,5 +33,6 @@ _CHECKS = (
 
 def run_checks(target: CheckTarget) -> list[Finding]:
     """Run all checks concurrently, and return their findings."""
+    find_tool(PULUMI)  # asks for its version, which five checks would otherwise do at the same time
     with ThreadPoolExecutor(len(_CHECKS)) as executor:
         return list(chain.from_iterable(executor.map(lambda check: tuple(check(target)), _CHECKS)))

@@ -11,32 +11,32 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 from pathlib import Path
 
-from talos_stacks.clients.talos.address_map import format_host_port
-from talos_stacks.engine import processes
-from talos_stacks.engine.launcher import Launch
-from talos_stacks.engine.locks import hold
-from talos_stacks.engine.tools import PULUMI, ensure_tool
 from talos_stacks.findings import join_names, plural
-from talos_stacks.machinery.releases.versions import read_version
-from talos_stacks.project.release import installed_release
-from talos_stacks.simulator import control
-from talos_stacks.simulator.errors import LabError
-from talos_stacks.simulator.kubeadm.description import (
+lazy from talos_stacks.clients.talos.address_map import format_host_port
+lazy from talos_stacks.engine import processes
+lazy from talos_stacks.engine.launcher import Launch
+lazy from talos_stacks.engine.locks import hold
+lazy from talos_stacks.engine.tools import PULUMI, ensure_tool
+lazy from talos_stacks.machinery.releases.versions import read_version
+lazy from talos_stacks.project.release import installed_release
+lazy from talos_stacks.simulator import control
+lazy from talos_stacks.simulator.errors import LabError
+lazy from talos_stacks.simulator.kubeadm.description import (
     KUBEADM_VARIABLE,
     lacks_encryption_keys,
     read_cluster_configuration,
     runs_older_etcd,
 )
-from talos_stacks.simulator.lab import exec as plugins
-from talos_stacks.simulator.lab import project
-from talos_stacks.simulator.lab.overrides import check_bmcs, check_guests, guests_of, hosted_stacks
-from talos_stacks.simulator.networking import namespace
-from talos_stacks.simulator.run import FORMAT, SETTINGS_FILE, Run
-from talos_stacks.simulator.settings import HOME, is_enabled, speed
-from talos_stacks.simulator.stackfile import StackFile
-from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
-from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
-from talos_stacks.topology.platforms import PLATFORMS
+lazy from talos_stacks.simulator.lab import exec as plugins
+lazy from talos_stacks.simulator.lab import project
+lazy from talos_stacks.simulator.lab.overrides import check_bmcs, check_guests, guests_of, hosted_stacks
+lazy from talos_stacks.simulator.networking import namespace
+lazy from talos_stacks.simulator.run import FORMAT, SETTINGS_FILE, Run
+lazy from talos_stacks.simulator.settings import HOME, is_enabled, speed
+lazy from talos_stacks.simulator.stackfile import StackFile
+lazy from talos_stacks.simulator.tools import ETCD, ETCDUTL, OLDER_ETCD, VERSITYGW
+lazy from talos_stacks.simulator.tools.kubernetes import KUBEADM, MINORS, ensure_programs, nearest_minor, version_in
+lazy from talos_stacks.topology.platforms import PLATFORMS
 
 _START_TIMEOUT = 30.0  # seconds
 _KUBEADM_START_TIMEOUT = 240.0  # seconds; the simulator is ready only after its kubeadm cluster is up

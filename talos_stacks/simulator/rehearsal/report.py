@@ -10,18 +10,18 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.cli.output.reports import format_erasures
 from talos_stacks.core.console.terminal import colorize, format_table, keep_whole, printable, wrap
 from talos_stacks.core.files import PRIVATE, replace_file
 from talos_stacks.engine.launcher import Launch
 from talos_stacks.findings import join_names, plural
 from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.clock import repeating
-from talos_stacks.simulator.lab.history import update_files
 from talos_stacks.simulator.rehearsal import narrative
 from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome
 from talos_stacks.simulator.rehearsal.replay import History
 from talos_stacks.simulator.run import Run
+lazy from talos_stacks.cli.output.reports import format_erasures
+lazy from talos_stacks.simulator.lab.history import update_files
 
 _CREDENTIALS = ("kubeconfig", "talosconfig")
 """The stack outputs that are written to files in the lab's folder."""
