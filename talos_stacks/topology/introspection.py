@@ -205,13 +205,17 @@ class KeyTree:
 
     def accepts(self, value: object) -> bool:
         """Return whether a value is valid by itself, without the rules between keys."""
-        metadata = self.definition.metadata if self.definition else ()
-        annotation: Any = Annotated[self.annotation, *metadata] if metadata else self.annotation
         try:
-            TypeAdapter(annotation).validate_python(value)
+            self._adapter.validate_python(value)
         except ValidationError:
             return False
         return True
+
+    @cached_property
+    def _adapter(self) -> TypeAdapter[Any]:
+        metadata = self.definition.metadata if self.definition else ()
+        annotation: Any = Annotated[self.annotation, *metadata] if metadata else self.annotation
+        return TypeAdapter(annotation)
 
     def resembles(self, value: object) -> bool:
         """Return whether a value has roughly the right form, although it may have errors."""
