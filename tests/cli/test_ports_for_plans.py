@@ -110,7 +110,7 @@ def test_up_asks_the_nodes_before_its_question(end, seen, cloud, run, monkeypatc
 
 def test_plan_warns_of_a_lock(cloud, run, monkeypatch):
     monkeypatch.setattr(
-        "talos_stacks.engine.backend.current_holders", lambda *_, **__: [LockHolder("runner", 1, "ci@runner")]
+        "talos_stacks.engine.lock_holders.current_holders", lambda *_, **__: [LockHolder("runner", 1, "ci@runner")]
     )
     code, out, err = run(*PLAN)
     assert code != 1 and "warning: small is locked (ci@runner)" in out + err
