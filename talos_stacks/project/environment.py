@@ -6,6 +6,7 @@ talos-stacks. So pip and uv add and remove the project's packages there, and nev
 
 import contextlib
 import json
+import re
 import shutil
 import sys
 from pathlib import Path
@@ -18,6 +19,13 @@ from talos_stacks.project.release import installed_release
 _PTH = "talos-stacks-installation.pth"
 _COMMANDS = ("talos-stacks", "pulumi-resource-talos-lifecycle")
 _PACKAGES = Path(f"lib/python{sys.version_info.major}.{sys.version_info.minor}/site-packages")
+
+
+def older_python_in(file: Path) -> str:
+    """Return the Python that a .python-version or a pyvenv.cfg selects if it is too old, or else ""."""
+    text = file.read_text("utf-8", "replace") if file.is_file() else ""
+    selected = re.search(r"^(?:version\w* *= *)?(3\.(\d+))", text, re.MULTILINE)
+    return selected[1] if selected and int(selected[2]) < 15 else ""
 
 
 def runs_in_virtualenv() -> bool:

@@ -91,10 +91,13 @@ def built_environment(project: Path, requirements: str, hashes: str) -> Iterator
     try:
         environment.chmod(builds.stat().st_mode)
         files = files_to_install(requirements, hashes)
-        changes = [FileChange(name, None, text.encode("utf-8-sig", "replace")) for name, text in files.items()]
+        changes = [
+            FileChange(f"build-{name}", None, text.encode("utf-8-sig", "replace")) for name, text in files.items()
+        ]
         # The temporary files are in the project, because `-r` and `--find-links` are relative to them.
+        # Their names differ from those that an update has staged for the same files.
         with staged(project, changes) as pairs:
-            paths = {target.name: temporary for temporary, target in pairs if temporary}
+            paths = {target.name.removeprefix("build-"): temporary for temporary, target in pairs if temporary}
             _build(project, environment, paths[REQUIREMENTS], paths.get(HASHES))
         yield environment.relative_to(project)
     finally:

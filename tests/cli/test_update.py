@@ -4,6 +4,7 @@ import io
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Callable
@@ -334,6 +335,17 @@ def test_own_venv_is_replaced_only_by_a_working_one(
     else:
         assert code == 0 and (project / ".venvs/previous/pyvenv.cfg").read_bytes() == b"old"
         assert {*release_pins()} <= {*(project / ".venv/installed").read_text().splitlines()}
+
+
+def test_rebuild_keeps_the_staged_requirements(project, update, monkeypatch):
+    assert update("--yes")[0] == 0
+    requirements = (project / "requirements.txt").read_text()
+    shutil.rmtree(project / ".venv")
+    older = requirements.replace("\npulumi==", "\npulumi==0.")  # so that no other file changes first
+    write_files(project, {".venv/pyvenv.cfg": b"old", "requirements.txt": older.encode()})
+    monkeypatch.setattr("talos_stacks.project.environment_update._build", lambda *_: None)
+    assert update("--yes")[0] == 0
+    assert (project / "requirements.txt").read_text() == requirements != older
 
 
 @pytest.mark.parametrize(

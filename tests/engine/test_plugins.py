@@ -217,6 +217,15 @@ def test_real_language_host_never_gets_to_create_the_projects_environment(fake, 
     assert run_pulumi(fake, "preview", folder=project).returncode == 0
 
 
+@pytest.mark.parametrize("line", ["version = 3.14.8", "version_info = 3.14"], ids=["venv", "uv"])
+def test_program_never_starts_in_an_environment_with_an_older_python(line, fake, tmp_path):
+    write_project(project := tmp_path / "project")
+    (project / ".venv").mkdir()
+    (project / ".venv/pyvenv.cfg").write_text(f"home = /usr/bin\n{line}\n")
+    with pytest.raises(PulumiError, match=r"needs Python 3\.15 or newer, but .* has 3\.14; run `talos-stacks update`"):
+        run_pulumi(fake, "preview", folder=project)
+
+
 @pytest.mark.parametrize(("is_link", "expected"), [(True, "install --no-dependencies"), (False, "install")])
 @pytest.mark.parametrize("options", [[], ["--cwd", "project"], ["-C", "project"]])
 def test_install_leaves_a_linked_environment_alone(is_link, expected, options, tmp_path, monkeypatch):

@@ -25,7 +25,7 @@ from talos_stacks.machineconfig.built_in import (
 from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.project import LOCK_FILE, StackRef, stack_names
-from talos_stacks.project.environment import read_installation
+from talos_stacks.project.environment import older_python_in, read_installation
 from talos_stacks.project.environment_update import (
     EnvironmentAction,
     built_environment,
@@ -182,9 +182,8 @@ def _version_notes(project: Path, old: ProjectLock | None, new: ProjectLock) -> 
 
 def _python_notes(project: Path) -> Iterator[str]:
     """pyenv, uv and CI jobs take their Python from that file. It is the user's, who may have to install one first."""
-    selected = re.match(rb"\s*(\d+)\.(\d+)", read_file(project, ".python-version") or b"")
-    if selected and tuple(map(int, selected.groups())) < (3, 15):
-        yield f".python-version selects Python {selected[0].decode().strip()}; change it to 3.15 or newer"
+    if older := older_python_in(project / ".python-version"):
+        yield f".python-version selects Python {older}; change it to 3.15 or newer"
 
 
 def _plan_patch_copies(project: Path, lock: ProjectLock | None) -> Changes:

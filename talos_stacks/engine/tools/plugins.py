@@ -28,6 +28,7 @@ from talos_stacks.engine.tools.build import ToolError
 from talos_stacks.engine.tools.shims import find_language_host
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, RECEIPT, RECORD
 from talos_stacks.project import LOCK_FILE, is_project, is_simulated
+from talos_stacks.project.environment import older_python_in
 lazy from talos_stacks.engine.tools.download import (
     UnavailableError,
     published_checksums,
@@ -231,11 +232,18 @@ def _report(line: str) -> None:
 
 
 def _require_environment(pulumi: Path, project: Path) -> None:
-    """Raise ToolError if the real language host would create the project's .venv.
+    """Raise ToolError if the real language host would create the project's .venv, or if its Python is too old.
 
-    It would add the newest pip, setuptools and wheel without hashes, and run pip with the stack's secrets.
+    The host would add the newest pip, setuptools and wheel without hashes, and run pip with the stack's secrets.
     """
-    if not (project / LOCK_FILE).exists() or any(project.glob(".venv/*")) or not find_language_host(pulumi):
+    if not (project / LOCK_FILE).exists():
+        return
+    if older := older_python_in(project / ".venv/pyvenv.cfg"):
+        raise ToolError(
+            f"talos-stacks needs Python 3.15 or newer, but {project / '.venv'} has {older};"
+            " run `talos-stacks update` (docs/how-to/update.md#move-to-a-newer-python)"
+        )
+    if any(project.glob(".venv/*")) or not find_language_host(pulumi):
         return
     if b"virtualenv: .venv" in (project / "Pulumi.yaml").read_bytes():
         problem = f"{project} has no .venv, and Pulumi would fill one with unverified packages"
