@@ -40,7 +40,7 @@ class {name}Stub(Stub):
 
 def find_protoc() -> str | None:
     """Return the required release of protoc. PATH often has another, so every folder is tried."""
-    for folder in (*release_folders(), *os.get_exec_path()):
+    for folder in (*map(str, release_folders()), *os.get_exec_path()):
         protoc = shutil.which("protoc", path=folder)
         if protoc and subprocess.check_output([protoc, "--version"], text=True).split()[-1] == PROTOC_VERSION:
             return protoc
