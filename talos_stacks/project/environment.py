@@ -52,7 +52,8 @@ def installation_of(environment: Path) -> Path | None:
 def reads_running_installation(environment: Path) -> bool:
     """Return whether a project's environment reads this installation, with its version of Python."""
     has_python = (environment / "bin/python").exists() and (environment / _PACKAGES / _PTH).exists()
-    return has_python and installation_of(environment) == running_installation()
+    is_damaged = older_python_in(environment / "pyvenv.cfg")  # `pulumi install` writes it with any python3
+    return has_python and not is_damaged and installation_of(environment) == running_installation()
 
 
 def has_packages_of_other_python(environment: Path) -> bool:

@@ -22,6 +22,7 @@ from talos_stacks.project import PACKAGE
 from talos_stacks.project.environment import (
     has_packages_of_other_python,
     installation_of,
+    older_python_in,
     reads_running_installation,
     runs_in_virtualenv,
 )
@@ -55,6 +56,8 @@ def plan_environment(
         if has_packages_of_other_python(target) or (requirements_change and _hides_pinned_packages(target)):
             return EnvironmentAction.REBUILD
         return EnvironmentAction.KEEP if reads_running_installation(target) else EnvironmentAction.LINK
+    if older_python_in(target / "pyvenv.cfg"):
+        return EnvironmentAction.REBUILD
     is_running = target == Path(sys.prefix).resolve()
     if is_running or (not requirements_change and _has_this_release(target, built_in_patches)):
         return EnvironmentAction.KEEP

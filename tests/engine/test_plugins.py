@@ -134,7 +134,7 @@ def test_every_way_to_run_pulumi_installs_the_plugins_and_stops_its_downloads(wa
     ],
 )
 def test_only_commands_that_would_download_plugins_install_them(arguments, count, fake, mirror):
-    assert prepare_downloads(fake, arguments.split(), Path()) == {NO_ACQUISITION: "true"}
+    assert prepare_downloads(fake, arguments.split(), Path())[NO_ACQUISITION] == "true"
     assert len(mirror.requests) == count
 
 
@@ -224,6 +224,12 @@ def test_program_never_starts_in_an_environment_with_an_older_python(line, fake,
     (project / ".venv/pyvenv.cfg").write_text(f"home = /usr/bin\n{line}\n")
     with pytest.raises(PulumiError, match=r"needs Python 3\.15 or newer, but .* has 3\.14; run `talos-stacks update`"):
         run_pulumi(fake, "preview", folder=project)
+
+
+def test_install_creates_the_environment_with_the_python_of_talos_stacks(fake, tmp_path, monkeypatch):
+    monkeypatch.delenv("PULUMI_PYTHON_CMD", raising=False)
+    monkeypatch.setattr(plugins, "install_plugins", lambda *_, **__: None)
+    assert plugins.prepare_downloads(fake, ["install"], tmp_path)["PULUMI_PYTHON_CMD"] == sys.executable
 
 
 @pytest.mark.parametrize(("is_link", "expected"), [(True, "install --no-dependencies"), (False, "install")])

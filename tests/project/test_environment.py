@@ -130,3 +130,10 @@ def test_interrupted_move_to_this_python_is_repeated(project, monkeypatch):
     module.read_installation(project / ".venv")
     assert plan_environment(project, {}, requirements_change=True) is EnvironmentAction.KEEP
     assert not list(project.glob(".venv/lib/python3.14/site-packages/*"))
+
+
+def test_environment_that_an_older_python_has_created_again_is_repaired(project):
+    (project / ".venv/pyvenv.cfg").write_text("version = 3.14.8\n")
+    assert plan_environment(project, {}, requirements_change=False) is EnvironmentAction.LINK
+    restore_environment(project)
+    assert plan_environment(project, {}, requirements_change=False) is EnvironmentAction.KEEP

@@ -203,7 +203,9 @@ def prepare_downloads(pulumi: Path, arguments: Sequence[str], project: Path) -> 
                 install_plugins(pulumi, requested, _report, are_required=True)
             if words[0] == "plugin" and not is_named and is_project(project):
                 _record_all_platforms()
-    return {NO_ACQUISITION: os.environ.get(NO_ACQUISITION) or "true"}
+    # `pulumi install` would create .venv with python3, which may be too old, even over a working one.
+    defaults = {NO_ACQUISITION: "true"} | ({"PULUMI_PYTHON_CMD": sys.executable} if words[0] == "install" else {})
+    return {name: os.environ.get(name) or value for name, value in defaults.items()}
 
 
 @cache
