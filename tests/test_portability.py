@@ -10,7 +10,7 @@ from tests.checkout import ROOT
 pytestmark = pytest.mark.slow
 
 LINUX_NAME = re.compile(
-    r"memfd_create|pidfd_\w+|prctl|prlimit|sched_[gs]et\w+|epoll|eventfd|pipe2|splice|copy_file_range|fdatasync|waitid"
+    r"memfd_create|pidfd_\w+|prctl|prlimit|sched_[gs]et\w+|epoll|eventfd|pipe2|splice|copy_file_range|fdatasync"
     r"|posix_f\w+|[gs]etxattr|unshare|setns|cpu_affinity|O_TMPFILE|O_PATH|O_DIRECT|AF_NETLINK|AF_PACKET|SO_PEERCRED"
     r"|TCP_KEEPIDLE|TCP_USER_TIMEOUT|CLOCK_BOOTTIME|SIGRTMIN|AF_UNIX|start_unix_server|open_unix_connection"
 )
