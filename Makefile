@@ -211,6 +211,7 @@ talhelper: setup
 bench: setup tools ## benchmark everyday commands, creation, upgrade and status with up to 500 nodes; takes up to an hour
 	@$(BIN)/python -m tools.bench.day_two $(if $(AGAINST),--against "$(AGAINST)")
 	@$(BIN)/python -m tools.bench.many_clusters
+	@$(BIN)/python -m tools.bench.start_up
 	@$(BIN)/python -m tools.bench.snapshot --output tools/bench/README.md
 	@$(BIN)/python -m tools.bench.render --write $(if $(AGAINST),--against "$(AGAINST)") \
 		--talhelper "$$($(BIN)/python -m tests.migration.talos.programs | tail -n 1)"

@@ -14,7 +14,7 @@ from talos_stacks.findings import NOTHING, Finding, Path, join_names, nearest, s
 from talos_stacks.machinery.yaml.composer import separator_hint
 from talos_stacks.topology.hints import current_name, key_hint, missing_key_hint, node_key_for, number_hint, value_hint
 from talos_stacks.topology.introspection import example_of, field_at, keys_at
-lazy from talos_stacks.topology.stackfile.layers import EXTENDS
+lazy from talos_stacks.topology.stackfile.syntax import EXTENDS
 
 _OPTIONAL = ", or remove the key"
 _INTEGER_ERRORS = ("int_type", "int_parsing_size", "int_from_float")

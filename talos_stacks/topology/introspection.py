@@ -18,7 +18,7 @@ from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import OneOrMany
 from talos_stacks.topology.unknown_values import OutputKind
-lazy from talos_stacks.topology.stackfile.layers import EXTENDS
+lazy from talos_stacks.topology.stackfile.syntax import EXTENDS
 
 ANY_NAME, ANY_INDEX = "NAME", "[]"
 

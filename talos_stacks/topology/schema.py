@@ -21,7 +21,7 @@ from talos_stacks.topology.node_ranges import MAX_COUNT, RANGE_KEYS
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.platforms.scaleway.foundation import Foundation
 from talos_stacks.topology.role import ROLES
-from talos_stacks.topology.stackfile.layers import EXTENDS
+from talos_stacks.topology.stackfile.syntax import EXTENDS
 
 Schema = dict[str, Any]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.schema import EXTENDS_SCHEMA, stack_schema
-from talos_stacks.topology.stackfile.layers import EXTENDS
+from talos_stacks.topology.stackfile.syntax import EXTENDS
 from tools.docs.formatting import link_to, prose, table
 
 Schema = dict[str, Any]

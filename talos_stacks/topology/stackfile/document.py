@@ -12,8 +12,9 @@ from talos_stacks.findings import Finding, Location, Path
 from talos_stacks.machinery.yaml.editing import propose_texts
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.topology.node_ranges import mapping
-from talos_stacks.topology.stackfile.layers import EXTENDS, FileReader, Layer, has_extends, merge_cluster
+from talos_stacks.topology.stackfile.layers import FileReader, Layer, has_extends, merge_cluster
 from talos_stacks.topology.stackfile.syntax import (
+    EXTENDS,
     Reader,
     StackFileError,
     decode_text,

@@ -14,6 +14,7 @@ from talos_stacks.project import PROJECT
 from talos_stacks.project.shared_files import MAX_BYTES, SharedFileError, normalize_name
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.stackfile.syntax import (
+    EXTENDS,
     KEYS,
     PARTS,
     InvalidKeysError,
@@ -26,8 +27,6 @@ from talos_stacks.topology.stackfile.syntax import (
 lazy from talos_stacks.topology.introspection import KeyTree
 lazy from talos_stacks.topology.loader import cluster_keys
 
-EXTENDS = "extends"
-"""The cluster's key for its shared files. It is in no model, because the files are merged before validation."""
 _MAX_FILES = 32
 _MAX_LEVELS = 8
 _FORM_HINT = f"a shared file has only the keys below {PROJECT}:cluster, such as versions, without indentation"
@@ -39,7 +38,7 @@ _ENCRYPTED_HINT = (
 type FileReader = Callable[[str], bytes]
 """Returns the content of a path in the project, or raises SharedFileError."""
 
-_UNSET = object()
+_UNSET = sentinel("_UNSET")
 
 
 @dataclass(frozen=True)

@@ -12,8 +12,7 @@ from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
 from talos_stacks.project import PROJECT
 from talos_stacks.topology.node_ranges import mapping
-from talos_stacks.topology.stackfile.layers import EXTENDS
-from talos_stacks.topology.stackfile.syntax import KEYS, PARTS, Reader, short_key
+from talos_stacks.topology.stackfile.syntax import EXTENDS, KEYS, PARTS, Reader, short_key
 lazy from talos_stacks.topology.hints import CONFIG, WRONG_DEPTH, describe_section, find_misplaced, wrong_depth
 lazy from talos_stacks.topology.introspection import KeyTree, key_tree
 lazy from talos_stacks.topology.loader import cluster_keys

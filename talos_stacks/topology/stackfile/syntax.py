@@ -23,6 +23,8 @@ PARTS: Mapping[str, Path] = {"cluster": (), "foundation": ("foundation",)}
 """The project's top-level config keys, each with the prefix of the finding paths inside it."""
 KEYS = ("config", "environment", "secretsprovider", "encryptedkey", "encryptionsalt")
 """The top-level keys that Pulumi reads from a stack file."""
+EXTENDS = "extends"
+"""The cluster's key for its shared files. It is in no model, because the files are merged before validation."""
 _STANDARD = "tag:yaml.org,2002:"
 _DATE = re.compile(r"[0-9]{4}-[0-9]{1,2}-[0-9]{1,2}(?:[Tt ].*)?")
 _AMBIGUOUS = re.compile(
