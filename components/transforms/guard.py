@@ -327,6 +327,7 @@ class GuardedComponent(pulumi.ComponentResource):
 
     @property
     @override
+    @override
     def _transformations(self) -> list[pulumi.ResourceTransformation]:
         """The SDK stores the component's own and inherited transformations here, and applies them to its children."""
         return [partial(_run_transformation, transformation) for transformation in self._unguarded]

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from functools import lru_cache
 from http import HTTPStatus
 from types import TracebackType
-from typing import Any, ClassVar, Self
+from typing import Any, ClassVar, Self, override
 
 import httpx
 lazy import truststore
@@ -85,22 +85,26 @@ class _Router[T: (httpx.HTTPTransport, httpx.AsyncHTTPTransport)]:
 
 
 class _AsyncRouter(_Router[httpx.AsyncHTTPTransport], httpx.AsyncBaseTransport):
+    @override
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         transport = self._select(request.url)
         with _naming_proxy(request.url):
             return await transport.handle_async_request(request)
 
+    @override
     async def aclose(self) -> None:
         for transport in self._transports.values():
             await transport.aclose()
 
 
 class _BlockingRouter(_Router[httpx.HTTPTransport], httpx.BaseTransport):
+    @override
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         transport = self._select(request.url)
         with _naming_proxy(request.url):
             return transport.handle_request(request)
 
+    @override
     def close(self) -> None:
         for transport in self._transports.values():
             transport.close()

@@ -13,7 +13,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import takewhile
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.secrets.masking import is_secret_name
 from talos_stacks.core.trees import children, is_within, walk
@@ -52,16 +52,19 @@ class ConfigPath:
     title: str
     keys: Path = ()
 
+    @override
     def __str__(self) -> str:
         """Return the path as users write it, without a name or a map key that has a secret."""
         public = self.without_secrets()
         return format_config_path(public.title, public.keys)
 
+    @override
     def __eq__(self, other: object) -> bool:
         if isinstance(other, str):
             raise TypeError("a displayed path cannot be compared; compare its setting")
         return isinstance(other, ConfigPath) and (self.title, self.keys) == (other.title, other.keys)
 
+    @override
     def __hash__(self) -> int:
         return hash((self.title, self.keys))
 

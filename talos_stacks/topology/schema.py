@@ -10,7 +10,7 @@ import itertools
 import json
 import re
 from functools import cache
-from typing import Any
+from typing import Any, override
 
 from pydantic.json_schema import GenerateJsonSchema, JsonSchemaValue
 
@@ -46,9 +46,11 @@ class _DocstringSchema(GenerateJsonSchema):
     Pydantic can read these docstrings itself, but would then parse the models' source at every program start.
     """
 
+    @override
     def field_title_should_be_set(self, schema: Any) -> bool:
         return False
 
+    @override
     def model_schema(self, schema: Any) -> JsonSchemaValue:
         json_schema = super().model_schema(schema)
         descriptions: dict[str, str] = {}

@@ -6,7 +6,7 @@ import json
 import ssl
 from collections.abc import AsyncIterator, Iterator, Mapping
 from http import HTTPStatus
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.clients.talos.client import Client
 lazy from talos_stacks.clients.talos import https
@@ -29,19 +29,23 @@ class StackedEtcd(Client):
         super().__init__(address, credentials, port=port, name=name, timeout=timeout)
         self._etcd = credentials.access.etcd_client
 
+    @override
     async def services(self) -> dict[str, Service]:
         """Report etcd as a running service, which is healthy if it has a leader."""
         status = await self.etcd_status()
         return {"etcd": Service("etcd", "Running", healthy=bool(status.leader), message="")}
 
+    @override
     async def etcd_members(self, *, local: bool = False) -> tuple[EtcdMember, ...]:
         """Return the etcd members. With ``local``, the read does not need quorum."""
         result = await self._call("cluster/member/list", {"linearizable": not local})
         return tuple(_member(member) for member in result.get("members", ()))
 
+    @override
     async def etcd_status(self) -> EtcdStatus:
         return _status(await self._call("maintenance/status"))
 
+    @override
     async def forfeit_leadership(self) -> None:
         """Transfer leadership to another voter, if this member is the leader."""
         status = await self.etcd_status()
@@ -50,10 +54,12 @@ class StackedEtcd(Client):
         if voters and status.leader == status.member_id:
             await self._call("maintenance/transfer-leadership", {"targetID": str(voters[-1].id)})
 
+    @override
     async def remove_member(self, member: int) -> None:
         """Remove a member by ID. Fails with NOT_FOUND if there is no such member."""
         await self._call("cluster/member/remove", {"ID": str(member)})
 
+    @override
     async def etcd_snapshot(self, *, timeout: float = 60.0) -> AsyncIterator[bytes]:
         """Stream an etcd snapshot, which contains every secret of the cluster. ``timeout`` is for each chunk."""
         path = "/v3/maintenance/snapshot"

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.files import ignore_folder
@@ -182,6 +182,7 @@ class SecretDifference:
     name: str
     kind: str
 
+    @override
     def __str__(self) -> str:
         """``prod: Secret default/web: changed``."""
         return f"{self.stack}: Secret {self.name}: {self.kind}"

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
 from ipaddress import ip_address
+from typing import override
 from urllib.parse import urlsplit
 
 from talos_stacks.clients.talos import Client, Code, Credentials, NotReady, TalosError, https, stacked_etcd
@@ -364,6 +365,7 @@ class EtcdDataObservation:
     def has_data(self) -> bool:
         return self.state in (EtcdDataState.HAS_LEADER, EtcdDataState.HAS_DATA)
 
+    @override
     def __str__(self) -> str:
         return f"{self.machine.name}: {self.detail or self.state.value}"
 

@@ -6,6 +6,7 @@ EtcdMembershipStatus has everything before that (controllers/etcd/membership.go)
 """
 
 from dataclasses import dataclass
+from typing import override
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.errors import redact
@@ -85,6 +86,7 @@ class LocalEtcd:
         command = "get etcdmembershipstatus -o yaml" if self.is_before_launch else "service etcd"
         return f"see `talosctl -n {self.address} {command}`"
 
+    @override
     def __str__(self) -> str:
         if self.membership and self.is_before_launch:
             return redact(": ".join(filter(None, (_WITHOUT_SERVICE[self.membership.phase], self.membership.error))))

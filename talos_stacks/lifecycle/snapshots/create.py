@@ -8,6 +8,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import datetime
+from typing import override
 
 lazy from talos_stacks.clients.talos import Credentials, TalosError
 lazy from talos_stacks.clients.talos.models import EtcdAlarm, EtcdStatus
@@ -42,6 +43,7 @@ class StoredSnapshot:
     size: int
     sha256: str
 
+    @override
     def __str__(self) -> str:
         return f"etcd snapshot from {self.member} ({self.size} bytes, sha256 {self.sha256[:16]}) in {self.where}"
 

@@ -9,7 +9,7 @@ Histories are never modified, so nodes share the history of each section that th
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, override
 
 from talos_stacks.core.trees import once_per_object
 from talos_stacks.machineconfig.paths import MAIN, Path
@@ -95,6 +95,7 @@ class Origin:
     def path(self) -> str | None:
         return f"{self.folder}{self.file}" if self.file else None
 
+    @override
     def __str__(self) -> str:
         """Return a location such as ``patches/all/10-hostname.yaml.j2:5``."""
         if not self.file:

@@ -9,7 +9,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache, partial, reduce
 from types import TracebackType
-from typing import Any
+from typing import Any, override
 
 from jinja2 import StrictUndefined, Template, TemplateError, TemplateSyntaxError, UndefinedError, nodes
 from jinja2.ext import Extension
@@ -148,11 +148,13 @@ class Sandbox(ImmutableSandboxedEnvironment):
         self.filters = {**FILTERS, **COUNTING, READ: record_read}
         self.tests = TESTS
 
+    @override
     def _parse(self, source: str, name: str | None, filename: str | None) -> nodes.Template:
         template = check_syntax(super()._parse(source, name, filename))
         ReadRecorder().generic_visit(template)
         return template
 
+    @override
     def getattr(self, obj: Any, attribute: str) -> Any:
         """Read an allowed attribute, or else the entry with that key."""
         if attribute in allowed_names(type(obj)):
@@ -164,6 +166,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
             return variable.value(obj)
         return self._item(obj, attribute)
 
+    @override
     def getitem(self, obj: Any, argument: Any) -> Any:
         """Read an entry of a map or list, or else an allowed attribute."""
         if isinstance(argument, str) and not isinstance(obj, Mapping):
@@ -184,6 +187,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         name = str(argument)[:_MAX_NAME_LENGTH] if isinstance(argument, str | int) else "such entry"
         return self.undefined(obj=obj, name=name)
 
+    @override
     def call(self, context: MeteredContext, called: Any, *arguments: Any, **kwargs: Any) -> Any:  # type: ignore[override]
         """Make a call that the syntax check allowed, and charge for its arguments and result."""
         kwargs = {name: value for name, value in kwargs.items() if not name.startswith("_")}  # drop Jinja's internals
@@ -198,6 +202,7 @@ class Sandbox(ImmutableSandboxedEnvironment):
         context.charge(result, reads=False)
         return result
 
+    @override
     def call_binop(self, context: MeteredContext, operator: str, left: Any, right: Any) -> Any:  # type: ignore[override]
         check_arithmetic(operator, left, right)
         context.charge(left, right)
@@ -221,6 +226,7 @@ class TemplateRenderError(Exception):
 class _LineNumbers(Extension):
     """Tags each line of a template's literal text with its number, to map rendered lines back to the template."""
 
+    @override
     def filter_stream(self, stream: TokenStream) -> Iterator[Token]:
         for token in stream:
             if token.type == "data":
