@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator,
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, override
+from typing import Any
 
 import pulumi
 from google.protobuf.message import Message
@@ -325,9 +325,7 @@ class GuardedComponent(pulumi.ComponentResource):
             opts = opts.merge(pulumi.ResourceOptions(transforms=[_keep_resource]))
         super().__init__(type_token, name, None, opts)
 
-    @property
-    @override
-    @override
+    @property  # type: ignore[explicit-override]  # mypy does not see the mark on a property with a setter
     def _transformations(self) -> list[pulumi.ResourceTransformation]:
         """The SDK stores the component's own and inherited transformations here, and applies them to its children."""
         return [partial(_run_transformation, transformation) for transformation in self._unguarded]

@@ -56,7 +56,10 @@ class StackFile(StackRef):
         return replace(self, config=config, misread_values=(), lines={}, inherited={}, is_stored=True)
 
     def without_secrets(self) -> Self:
-        """Return the stack for a command that uses no secret of the config, so that Pulumi need not decrypt that."""
+        """Return the stack for a command that uses no secret of the config, so that Pulumi need not decrypt that.
+
+        Those secrets are then not masked, so the command must print no text from a node or a platform.
+        """
         config = {key: value for key, value in self.config.items() if key in PARTS}
         return replace(self, config=config, has_environment=False, lab_keys=frozenset())
 

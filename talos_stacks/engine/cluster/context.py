@@ -123,10 +123,9 @@ def open_context(
     A gateway's ports to the nodes stay open until ``cleanup`` closes.
     """
     deployed: DeployedState | None
-    source = stack if requirements.secrets else stack.without_secrets()
     if talosconfig:
         with meanwhile(lambda: (load_topology(stack), running_configs.read_talosconfig(talosconfig))) as files:
-            deployed = stack_state.read_if_available(source)
+            deployed = stack_state.read_if_available(stack)
         topology, credentials = files()
         if deployed and not _is_issued_by(credentials, deployed):
             raise CliError(
@@ -136,7 +135,7 @@ def open_context(
             )
         cleanup.enter_context(reaching_nodes(stack, topology))
     else:
-        topology, deployed = read_stack(source)
+        topology, deployed = read_stack(stack)
         cleanup.enter_context(reaching_nodes(stack, topology))
         credentials = accepted_credentials(topology.nodes, deployed)
     if deployed and requirements.release and (problem := describe_newer_state(stack.name, deployed.written_by)):

@@ -63,8 +63,6 @@ class Requirements:
     """The nodes whose deployed machines the user has declared lost."""
     release: bool = True
     """Whether the state must not be from a newer release. Only a command that changes nothing may do without that."""
-    secrets: bool = True
-    """Whether the command may use a secret of the stack's config."""
 
     def rejects(self, difference: Difference) -> bool:
         if difference.node in self.besides:
@@ -74,7 +72,7 @@ class Requirements:
         return difference.aspect in (self.control_planes if difference.is_control_plane else self.workers)
 
 
-READ_ONLY = Requirements(identity=False, release=False, secrets=False)
+READ_ONLY = Requirements(identity=False, release=False)
 """For a command that reports on the deployed nodes, and must work whatever is wrong."""
 
 
