@@ -44,7 +44,6 @@ from .rollout.etcd_backup import kubernetes_snapshot_gate
 from .rollout.gates import wait_for_first_manifests
 from .rollout.migration_order import MigrationOrder
 from .runtime.registry import current_program
-from .runtime.step_queue import StepQueue
 from .runtime.unknown import hide_substitutes
 from .talos_resources import TalosResources
 from .update.checks import CheckedChange
@@ -59,9 +58,8 @@ _merge_hooks = pulumi.ResourceHookBinding.merge
 class BringUpSteps:
     """Each node's Membership, Release and config apply, then the bootstrap and the manifests, then the kubeconfig.
 
-    In a new cluster, each machine is configured as soon as it exists, and the control planes overtake the workers, so
-    that etcd forms while Pulumi records those. Later changes pass the gates of the ``Rollout``. A cluster that comes
-    from kubeadm is never bootstrapped.
+    In a new cluster, each machine is configured as soon as it exists. Later changes pass the gates of the ``Rollout``.
+    A cluster that comes from kubeadm is never bootstrapped.
     """
 
     kubeconfig: pulumi.Output[str]
@@ -93,8 +91,6 @@ class BringUpSteps:
         self._migration = machines.order if isinstance(machines.order, MigrationOrder) else None
         self._rollout = machines.rollout
         self._registry = machines.rollout.registry
-        is_update = not pulumi.runtime.is_dry_run()
-        self._queue = StepQueue() if is_update and not self._deployed.has_cluster(self._topology) else None
         self._create_relay_and_hooks()
         self.kubeconfig = self._add_children()
         self.talosconfig = self._build_talosconfig()
@@ -218,12 +214,7 @@ class BringUpSteps:
         if self._inherited.depends_on is not None:
             options = options.merge(self._inherited)
         membership = Membership(self._topology, provisioned, control_planes, options, roster)
-        self._registry.memberships[node.name] = self._behind_control_planes(node, membership)
-
-    def _behind_control_planes[T: pulumi.Resource](self, node: Node, resource: T) -> T:
-        if self._queue and not node.is_controlplane:
-            self._queue.add(resource)
-        return resource
+        self._registry.memberships[node.name] = membership
 
     @cached_property
     def _old_machines(self) -> Sequence[Node]:
@@ -261,7 +252,7 @@ class BringUpSteps:
         )
         deployed, topology = self._deployed, self._topology
         may_run = deployed.has_cluster(topology) or deployed.is_import(topology)
-        release = Release(
+        self._registry.releases[node.name] = Release(
             topology,
             provisioned,
             self._change.schematic_ids[node.name],
@@ -270,7 +261,6 @@ class BringUpSteps:
             repeat=node.name in deployed.ahead.releases,
             is_before_bootstrap=node.name in deployed.releases and not may_run,
         )
-        self._registry.releases[node.name] = self._behind_control_planes(node, release)
 
     def _add_apply(self, node: Node) -> machine.ConfigurationApply:
         provisioned = self._machines[node.name]
@@ -280,7 +270,7 @@ class BringUpSteps:
         dependencies = self._order.apply_dependencies(node, *provisioned.dependencies, *predecessors)
         options = self._talos_options(depends_on=dependencies, hooks=self._apply_hooks)
         apply = self._talos.apply_config(node, predecessors, options)
-        self._registry.applies[node.name] = self._behind_control_planes(node, apply)
+        self._registry.applies[node.name] = apply
         return apply
 
     def _add_kubernetes(self, *, after: Dependencies) -> Kubernetes:
@@ -343,10 +333,7 @@ class BringUpSteps:
             return []
         control_plane = machine_input(self._machines[self._changing.bootstrap.name])
         options = self._lifecycle_options(depends_on=list(after), hooks=bootstrap_hooks())
-        manifests = BootstrapManifests(topology, control_plane, texts, is_new, options)
-        if self._queue:  # Their timeout must not run out while the workers, which a webhook may need, await their turn.
-            self._queue.add_last(manifests)
-        return [manifests]
+        return [BootstrapManifests(topology, control_plane, texts, is_new, options)]
 
     def _add_secrets(
         self, control_planes: ControlPlanes, unlisted: Sequence[pulumi.Output[str]] = (), **options: Any

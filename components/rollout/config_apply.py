@@ -32,7 +32,7 @@ class ConfigHooks(NodeHooks):
         await self._gates.hardware.check_all(node, is_new=True)
         operation = NodeOperation(node, StepKind.JOIN, config=await config_in(args.new_inputs))
         etcd_exists = await self._preparation.etcd_exists()
-        if etcd_exists and not await self._is_left_from_creation(node):
+        if etcd_exists:
             await self._preparation.prepare_cluster()
             operation.action = self._prepare_apply
             operation.follow_up = self._wait_until_installed
@@ -46,13 +46,6 @@ class ConfigHooks(NodeHooks):
             )
         await self._pairs.begin(operation)
         start_heartbeat(operation)
-
-    async def _is_left_from_creation(self, node: Node) -> bool:
-        """Return whether this is a worker that an unfinished first update has not reached. Those join at once."""
-        state, topology = self._state, self._topology
-        if state.kubeconfig or state.is_migrated or topology.migration or state.is_import(topology):
-            return False
-        return not (node.is_controlplane or node.name in state.nodes or await self._probe.is_configured(node))
 
     async def before_change(self, args: pulumi.ResourceHookArgs) -> None:
         node = self._topology.node(args.name)

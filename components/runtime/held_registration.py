@@ -1,4 +1,4 @@
-"""Keep the SDK from sending a resource to Pulumi, to let others go first, or to choose two of its options only then.
+"""Keep the SDK from sending a resource to Pulumi, and choose two of its options only then.
 
 The options of a program's machine depend on the state, which the program gets after it has declared the machine. The
 SDK copies options when a resource is declared, and reads that copy after ``prepare_resource`` has waited for the
@@ -6,7 +6,7 @@ resource's dependencies. So this module wraps that function.
 """
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -20,7 +20,6 @@ from talos_stacks.state import urn_type
 
 _prepare_resource = resource.prepare_resource
 _HELD = WeakKeyDictionary[pulumi.Resource, "HeldRegistration"]()
-_WAITS = WeakKeyDictionary[pulumi.Resource, Callable[[], Awaitable[None]]]()
 
 
 @dataclass(frozen=True)
@@ -54,12 +53,6 @@ class HeldRegistration:
             self._options.set_exception(error)
 
 
-def before_registration(target: pulumi.Resource, wait: Callable[[], Awaitable[None]]) -> None:
-    """Await a function in the SDK's task for a new resource, once that has all of its inputs and dependencies."""
-    _WAITS[target] = wait
-    vars(resource)["prepare_resource"] = _prepare_and_hold
-
-
 def _optional_future() -> asyncio.Future[Any]:
     """Return a future whose error asyncio does not log if nobody awaits it. The SDK reports that error."""
     future: asyncio.Future[Any] = asyncio.Future()
@@ -79,10 +72,7 @@ async def _prepare_and_hold(
     preparing = _prepare_resource(target, token, custom, remote, props, opts, typ)
     held = _HELD.pop(target, None)
     if held is None:
-        prepared = await preparing
-        if wait := _WAITS.pop(target, None):
-            await wait()
-        return prepared
+        return await preparing
     try:
         prepared = await preparing
     except Exception as error:

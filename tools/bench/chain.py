@@ -23,7 +23,7 @@ class CriticalPath:
     installing: float
     """The longest time from applying a machine's config to the end of its next boot."""
     joining: float
-    """The longest time that a machine needs to get up, counted from its boot or the bootstrap, whichever is later."""
+    """The time from the bootstrap until the last machine is up."""
 
     @property
     def seconds(self) -> float:
@@ -38,9 +38,8 @@ def creation_path(entries: Sequence[Entry], speed: float) -> CriticalPath:
         raise ValueError("the journal has no complete cluster creation: a machine was configured but never started")
     installing = max(running[machine] - at for machine, at in configured.items())
     (bootstrap,) = _first_times(entries, JournalEvent.ETCD_BOOTSTRAP).values()
-    up = (entry for entry in entries if entry["event"] in _UP)
-    joining = max(entry["at"] - max(bootstrap, running[entry["machine"]]) for entry in up)
-    return CriticalPath(installing / speed, joining / speed)
+    up = max(entry["at"] for entry in entries if entry["event"] in _UP)
+    return CriticalPath(installing / speed, (up - bootstrap) / speed)
 
 
 def upgrade_path_seconds(entries: Sequence[Entry], speed: float) -> float:

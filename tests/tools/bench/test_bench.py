@@ -79,9 +79,6 @@ def test_critical_path_counts_parallel_machines_once() -> None:
         ("b", "running", 90.0),
         ("a", "etcd-bootstrap", 95.0),
         ("b", "etcd-voting", 115.0),
-        ("c", "configuration", 200.0),  # so late only because of Pulumi
-        ("c", "running", 250.0),
-        ("c", "kubelet-joined", 260.0),
     ]
     entries = [{"machine": machine, "event": event, "at": at} for machine, event, at in events]
     path = creation_path(entries, speed=10.0)
