@@ -107,6 +107,7 @@ def dsa_key() -> str:
 
 
 @pytest.mark.parametrize("case", INVALID_CAS)
+@pytest.mark.filterwarnings("ignore:DSA is deprecated")
 def test_unusable_ca_is_rejected_with_its_path(bundle: Bundle, case: str) -> None:
     make, message = INVALID_CAS[case]
     (error,) = import_errors(replace(bundle, k8s=make()))
