@@ -28,6 +28,17 @@ def older_python_in(file: Path) -> str:
     return selected[1] if selected and int(selected[2]) < 15 else ""
 
 
+def describe_older_python(project: Path) -> str:
+    """Return the error for a project whose .venv cannot run the program, or ""."""
+    older = older_python_in(project / ".venv/pyvenv.cfg")
+    if not (older and (project / LOCK_FILE).exists()):
+        return ""
+    return (
+        f"talos-stacks needs Python 3.15 or newer, but {project / '.venv'} has {older};"
+        " run `talos-stacks update` (docs/how-to/update.md#move-to-a-newer-python)"
+    )
+
+
 def runs_in_virtualenv() -> bool:
     """Return whether talos-stacks is installed in a virtual environment, which a project can read."""
     return sys.prefix != sys.base_prefix

@@ -14,7 +14,7 @@ from talos_stacks.findings import join_names
 lazy from talos_stacks.cli.options import Options, project_folder, selected_stack_ref
 lazy from talos_stacks.engine.tools import ToolError
 lazy from talos_stacks.project import stack_names
-lazy from talos_stacks.project.environment import restore_environment
+lazy from talos_stacks.project.environment import describe_older_python, restore_environment
 lazy from talos_stacks.project.ignored_files import restore_ignored_files
 lazy from talos_stacks.simulator import control, settings
 lazy from talos_stacks.simulator.errors import LabError
@@ -69,6 +69,8 @@ def _lab_and_stack(lab: Selection) -> tuple[Run, StackFile]:
     """Validate the LAB_* variables, and return the named lab with its stack file."""
     settings.check()
     restore_environment(lab.project)
+    if problem := describe_older_python(lab.project):
+        raise LabError(problem)
     restore_ignored_files(lab.project)
     return _compatible_lab(lab), read(lab.stack, lab.project.resolve())
 

@@ -27,6 +27,7 @@ from talos_stacks.engine.tools import PULUMI
 from talos_stacks.engine.tools import plugins as provider_plugins
 from talos_stacks.engine.tools.shims import write_script
 from talos_stacks.findings import Severity
+from talos_stacks.project import LOCK_FILE
 from talos_stacks.topology import load
 from tests.cli.support import Run
 from tests.compatibility.pins import assert_pinned_keys
@@ -225,3 +226,14 @@ def test_unreachable_machines_on_macos_have_the_permission_in_their_hint(tmp_pat
     monkeypatch.setattr("talos_stacks.engine.doctor.machine.is_reachable", lambda _: False)
     (result,) = check_nodes(CheckTarget(tmp_path, None, load(small_cluster("bare-metal"))))
     assert result.severity == Severity.ERROR and "Local Network" in result.hint
+
+
+def test_older_python_in_the_project_is_named_before_a_lab_starts(checkout, run):
+    (checkout / ".venv/bin").mkdir(parents=True)
+    (checkout / ".venv/bin/python").touch()
+    (checkout / ".venv/pyvenv.cfg").write_text("version = 3.14.8\n")
+    (checkout / LOCK_FILE).write_text('{"format": 2, "version": "0.13.0"}')
+    (finding,) = check_virtualenv(CheckTarget(checkout, None, None))
+    assert finding.severity is Severity.ERROR and "has Python 3.14" in finding.message
+    code, _, err = run("rehearse", "--stack", "lab")
+    assert code == 1 and "has 3.14; run `talos-stacks update`" in err

@@ -29,6 +29,7 @@ from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.platforms.bare_metal.servers import is_reachable
+from talos_stacks.project.environment import older_python_in
 from talos_stacks.project.lock import read_lock
 from talos_stacks.project.release import installed_release
 from talos_stacks.topology import IMAGE_FACTORY, Node
@@ -95,6 +96,10 @@ def check_virtualenv(subject: CheckTarget) -> Iterator[Finding]:
         python_path = subject.folder / name / "bin/python"
         if not python_path.exists():
             problem = f"{subject.folder} has no {name}, which Pulumi runs the program in"
+            yield failure("program", problem, "talos-stacks update" if is_generated else _OWN_PROGRAM)
+            return
+        if older := older_python_in(subject.folder / name / "pyvenv.cfg"):
+            problem = f"{name} has Python {older}, but talos-stacks needs 3.15 or newer"
             yield failure("program", problem, "talos-stacks update" if is_generated else _OWN_PROGRAM)
             return
         if options.get("toolchain", "pip") == "pip" and not _succeeds(str(python_path), "-m", "pip", "--version"):

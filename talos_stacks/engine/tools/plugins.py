@@ -28,7 +28,7 @@ from talos_stacks.engine.tools.build import ToolError
 from talos_stacks.engine.tools.shims import find_language_host
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, RECEIPT, RECORD
 from talos_stacks.project import LOCK_FILE, is_project, is_simulated
-from talos_stacks.project.environment import older_python_in
+from talos_stacks.project.environment import describe_older_python
 lazy from talos_stacks.engine.tools.download import (
     UnavailableError,
     published_checksums,
@@ -240,11 +240,8 @@ def _require_environment(pulumi: Path, project: Path) -> None:
     """
     if not (project / LOCK_FILE).exists():
         return
-    if older := older_python_in(project / ".venv/pyvenv.cfg"):
-        raise ToolError(
-            f"talos-stacks needs Python 3.15 or newer, but {project / '.venv'} has {older};"
-            " run `talos-stacks update` (docs/how-to/update.md#move-to-a-newer-python)"
-        )
+    if problem := describe_older_python(project):
+        raise ToolError(problem)
     if any(project.glob(".venv/*")) or not find_language_host(pulumi):
         return
     if b"virtualenv: .venv" in (project / "Pulumi.yaml").read_bytes():
