@@ -50,7 +50,9 @@ class S3:
         self._options = {"endpoint": f"https://s3.{region}.scw.cloud", "region": region}
 
     async def create(self, bucket: str) -> None:
-        await self._bucket_request("PUT", bucket)
+        """Name the region in the body, as versitygw requires outside of us-east-1."""
+        location = f"<LocationConstraint>{self._options['region']}</LocationConstraint>"
+        await self._bucket_request("PUT", bucket, f"<CreateBucketConfiguration>{location}</CreateBucketConfiguration>")
 
     async def delete(self, bucket: str, *, force: bool) -> None:
         """Delete a bucket. Raises ProviderError if it is not empty, unless ``force`` is set."""
@@ -70,10 +72,10 @@ class S3:
         except FileNotFoundError:
             raise ProviderError(f"object {key} was not found in bucket {bucket}") from None
 
-    async def _bucket_request(self, method: Literal["PUT", "DELETE"], bucket: str) -> None:
+    async def _bucket_request(self, method: Literal["PUT", "DELETE"], bucket: str, xml: str = "") -> None:
         """Send a request for the bucket itself. obstore handles only objects, but it can sign the URL."""
         url = obstore.sign(self._store(bucket), method, "", timedelta(minutes=1))
-        request = urllib.request.Request(url, method=method)  # noqa: S310
+        request = urllib.request.Request(url, xml.encode(), {"Content-Type": "application/xml"}, method=method)  # noqa: S310
         try:
             with await asyncio.to_thread(urllib.request.urlopen, request, timeout=_TIMEOUT):
                 return
