@@ -8,6 +8,7 @@ The package is imported as ``talos_stacks.components``, so its modules import ea
 from talos_stacks.core.dynamic_providers import patch_program
 from talos_stacks.state.report import start_report
 
+lazy from . import program
 lazy from .bring_up import BringUp, BringUpArgs
 lazy from .cluster import Cluster, ClusterBase, NodeInfo
 lazy from .cluster_args import ClusterArgs
@@ -17,8 +18,6 @@ lazy from .inputs.topology import TopologyInput
 lazy from .machine_config import MachineConfig, MachineConfigArgs
 lazy from .machine_secrets import MachineSecrets, MachineSecretsArgs
 lazy from .machines import Platform, PlatformArgs
-lazy from .program import main as run_program
-lazy from .program import tune_process
 lazy from .runtime.registry import machine_options
 lazy from .stack import StackConfig, load_stack
 lazy from .testing import MockedStack, run_with_mocks

@@ -37,7 +37,7 @@ from talos_stacks.topology import Topology, stackfile
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
-from . import machine_secrets
+from . import cluster, machine_secrets
 from . import program as standard_program
 from .changes import network
 from .inputs import pki, plan
@@ -49,7 +49,6 @@ from .update import new_cluster
 
 # The Scaleway SDK issues 300 warnings about its own classes when it is imported, and pytest would list them all.
 with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
-    from . import foundation
     from .foundation import lookup
 
 _CONSTANT_OUTPUTS: Mapping[str, Mapping[str, Any]] = {
@@ -337,7 +336,7 @@ def _without_environment() -> Iterator[None]:
         patch.multiple(plan, missing_secrets=_set_placeholders, conflicting_variables=lambda *_: ()),
         patch.object(lookup, "missing_secrets", _set_placeholders),
         patch.object(machine_secrets, "check_importable", return_value=[]),
-        patch.object(foundation, "find_network", _find_network),
+        patch.object(cluster, "find_network", _find_network),
         patch.object(proxmox_queries, "_read_token", AsyncMock(return_value=None)),
         patch.object(network, "source_address", return_value=None),
         patch.object(pki, "_find_cluster", AsyncMock(return_value=None)),

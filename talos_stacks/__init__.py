@@ -38,8 +38,7 @@ lazy from talos_stacks.components import (
     machine_options,
     run_with_mocks,
 )
-lazy from talos_stacks.components import run_program as _run_program
-lazy from talos_stacks.components import tune_process as _tune_process
+lazy from talos_stacks.components import program as _program
 lazy from talos_stacks.topology.inputs import (
     ApiServerArgs,
     BackupArgs,
@@ -123,7 +122,7 @@ process.complete_pulumi_sdk()  # here, because a program can fail before it uses
 
 def program() -> None:
     """Run the standard Pulumi program: deploy what the stack file describes, and export the outputs."""
-    _run_program()
+    _program.main()
 
 
 def tune_process() -> None:
@@ -132,7 +131,7 @@ def tune_process() -> None:
     This changes the whole process: the garbage collector runs less often and not at exit, Ctrl-C prints no traceback,
     and the SDK sends no debug logs or stack traces unless ``TALOS_STACKS_DEBUG`` is set.
     """
-    _tune_process()
+    _program.tune_process()
 
 
 def provider() -> None:

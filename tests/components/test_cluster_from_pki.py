@@ -149,7 +149,7 @@ async def test_only_the_first_update_of_an_empty_cluster_binds_the_group(changes
     for name in (
         "components.bring_up_steps.wait_for_first_manifests",
         "lifecycle.rollout.usable_cluster.wait_until_usable",
-        "lifecycle.manifests.run.record_new_cluster",
+        "components.bring_up_steps.record_new_cluster",
     ):
         monkeypatch.setattr(f"talos_stacks.{name}", AsyncMock(return_value=False))
     monkeypatch.setattr("talos_stacks.components.bring_up_steps.visible_manifests", Mock())

@@ -55,6 +55,23 @@ def test_shipped_stack_runs_without_secrets_or_network(name, monkeypatch):
     assert "client-key-data" in stack.outputs["kubeconfig"] and "crt" in stack.outputs["talosconfig"]
 
 
+def test_no_lazy_import_keeps_a_mock(project):
+    """The other tests cannot show this, because their process has resolved every lazy name."""
+    code = f"""if True:
+        import pathlib, sys, unittest.mock, talos_stacks
+        talos_stacks.run_with_mocks(stack="staging", folder=pathlib.Path({str(ROOT)!r}))
+        mocks = sys.modules["talos_stacks.components.testing"]
+        for name, module in list(sys.modules.items()):
+            if name.startswith("talos_stacks") and module is not mocks:
+                for key, value in vars(module).items():
+                    is_function = type(value) is type(lambda: None) and value.__module__ == mocks.__name__
+                    if (is_function and key != "run_with_mocks") or isinstance(value, unittest.mock.Mock):
+                        print(name, key)
+    """
+    result = python(project, "-c", code)
+    assert (result.returncode, result.stdout) == (0, ""), result.stderr
+
+
 def test_cluster_uses_foundation_of_the_same_program():
     topology = read_cluster(ROOT / "Pulumi.staging.yaml")
     topology["platform"]["foundation"] = "test"

@@ -19,7 +19,7 @@ COMMANDS = {
     "talos-stacks": ["-m", "talos_stacks.cli", "check", "--list"],
     "engine": ["-m", "talos_stacks.engine", "version"],
 }
-IMPORTED_MODULE = {"talos-stacks": "jinja2", "engine": "mmap"}
+IMPORTED_MODULE = {"talos-stacks": "click", "engine": "mmap"}
 """For each command, a module that it imports at start-up."""
 
 
@@ -43,6 +43,14 @@ def test_interrupt_during_imports_exits_silently(name: str, tmp_path: Path, monk
     command = ["env", "--default-signal=INT", sys.executable, *COMMANDS[name]]  # background jobs ignore SIGINT
     result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60)
     assert (result.returncode, result.stdout, result.stderr) == (-signal.SIGINT, "", "")
+
+
+def test_interrupt_during_a_lazy_import_exits_silently(tmp_path, monkeypatch):
+    (tmp_path / "jinja2.py").write_text("import os, signal\nos.kill(os.getpid(), signal.SIGINT)\n")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    command = ["env", "--default-signal=INT", sys.executable, *COMMANDS["talos-stacks"]]
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=60)
+    assert (result.returncode, result.stdout, result.stderr) == (entrypoint.INTERRUPTED, "", "")
 
 
 def test_broken_pipe_prints_no_error() -> None:

@@ -31,7 +31,7 @@ def _without_skip(monkeypatch):
 def plan(stack, monkeypatch, tmp_path_factory):
     """Returns the plan of a commit. The machines in memory lack what the hardware and effect gates inspect."""
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path_factory.mktemp("locks")))
-    for gate in ("gates.HardwareGate", "effect_gate.EffectGate"):
+    for gate in ("gates.HardwareGate", "gates.EffectGate"):
         monkeypatch.setattr(f"talos_stacks.components.rollout.{gate}", lambda *_: AsyncMock())
     monkeypatch.setattr(time_limit, "at_end_of_run", lambda _: None)
     return lambda **fields: Commit(nodes=NODES, **fields).plan(tmp_path_factory.mktemp("patches"))

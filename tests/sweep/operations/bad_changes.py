@@ -9,7 +9,7 @@ from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pulumi
-from talos_stacks.components.rollout import effect_gate, gates
+from talos_stacks.components.rollout import gates
 
 from talos_stacks.lifecycle.rollout import outcome
 from tests.components.rollout.memory_updates import Commit, Stack
@@ -19,7 +19,7 @@ from tests.sweep.world import Effect, Trial
 
 _GATES_FOR_DEVICES = (
     (gates, gates.HardwareGate),
-    (effect_gate, effect_gate.EffectGate),
+    (gates, gates.EffectGate),
     (outcome, outcome.EffectCheck),
 )
 """These are turned off, because the machines in memory lack the disks and links that the configs name."""
