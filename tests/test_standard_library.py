@@ -22,7 +22,7 @@ def attributes():
 
 before = dict(attributes())
 import talos_stacks
-talos_stacks._program_module()
+import talos_stacks.components.program, talos_stacks.components.stack
 import talos_stacks.cli.main, talos_stacks.clients.talos.client, talos_stacks.engine.plugin.server
 after = dict(attributes())
 print([path for path, value in before.items() if after.get(path) is not value])

@@ -5,6 +5,7 @@ import json
 import lzma
 import ssl
 from collections.abc import Iterator
+from compression import zstd
 from pathlib import Path
 
 import pytest
@@ -131,7 +132,7 @@ def test_a_raw_image_is_a_disk_with_a_partition_table() -> None:
     raw = FORMATS["raw"]()
     assert raw[510:520] == b"\x55\xaaEFI PART"
     assert lzma.decompress(FORMATS["raw.xz"]()) == raw
-    assert FORMATS["raw.zst"]().endswith(raw)
+    assert zstd.decompress(FORMATS["raw.zst"]()) == raw
 
 
 def test_the_extensions_of_a_version_are_listed(client: Client) -> None:
