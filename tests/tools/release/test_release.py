@@ -128,7 +128,7 @@ def test_release_has_wheel_sbom_and_signed_checksums(copy: Path, tmp_path: Path)
     }
     assert versions["pulumiverse-talos"] == "0.8.1" and len(versions) > 40
     notes = (release / "notes.md").read_text()
-    assert "### Added" in notes and "## 0" not in notes
+    assert "### Upgrade to" in notes and "## 0" not in notes
 
 
 def test_release_requires_changelog_section(copy: Path) -> None:
@@ -142,7 +142,8 @@ def test_release_requires_changelog_section(copy: Path) -> None:
 def test_image_has_pinned_pulumi_version_and_all_plugins() -> None:
     text = (ROOT / "tools/release/Dockerfile").read_text()
     operator = (ROOT / "pipelines/operator.yaml").read_text()
-    assert re.findall(r"pulumi/pulumi[^\s:]*:([\d.]+)\S*$", f"{text}\n{operator}", re.M) == [PULUMI.version] * 2
+    assert re.findall(r"pulumi/pulumi[^\s:]*:([\d.]+)\S*$", operator, re.M) == [PULUMI.version]
+    assert "pulumi/pulumi" not in text and "talos-stacks pulumi version" in text  # which downloads the pinned one
     assert dict(re.findall(r"&& plugin (\S+) (\S+)", text)) == PLUGIN_PACKAGES
 
 
