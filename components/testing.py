@@ -339,7 +339,7 @@ def _without_environment() -> Iterator[None]:
         patch.object(cluster, "find_network", _find_network),
         patch.object(proxmox_queries, "_read_token", AsyncMock(return_value=None)),
         patch.object(network, "source_address", return_value=None),
-        patch.object(pki, "_find_cluster", AsyncMock(return_value=None)),
+        patch.object(pki, "find_running_cluster", AsyncMock(return_value=None)),
         patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
         patch.object(Recovery, "check", AsyncMock()),
         patch.object(unknown, "_unknown", lambda value: value),  # No update follows, so the mocked values are final.

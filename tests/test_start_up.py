@@ -3,12 +3,11 @@
 import subprocess
 import sys
 
-import click
 import pytest
 
-from talos_stacks.cli.main import root
 from talos_stacks.cli.usage import SUMMARIES
 from tests.checkout import ROOT
+from tools.docs.help_text import all_commands
 
 pytestmark = pytest.mark.slow
 
@@ -61,20 +60,12 @@ def test_help_and_typing_errors_import_no_command(arguments):
     assert SLOW.isdisjoint(modules.split())
 
 
-def command_paths(group):
-    for name in group.list_commands(None):
-        command = group.get_command(None, name)
-        yield [name]
-        if isinstance(command, click.Group):
-            yield from ([name, *path] for path in command_paths(command))
-
-
 def test_help_and_completion_of_every_command_import_no_slow_library():
     """One process asks for all of them, so a slow import in any one shows."""
     code = f"""if True:
         import os, sys
         from talos_stacks.cli.main import COMPLETION_VARIABLE, main
-        for path in {list(command_paths(root))}:
+        for path in {[ctx.command_path.split()[1:] for ctx in all_commands()]}:
             assert main([*path, "--help"]) == 0
             words = ["talos-stacks", *path, "--stack"]
             os.environ.update(COMP_WORDS=" ".join(words), COMP_CWORD=str(len(words)))

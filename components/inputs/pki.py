@@ -140,7 +140,7 @@ async def check_endpoint(
         return
     # Later, a failing API is the stack's own, and must not block its repair.
     needs_proof = is_new and not is_from_talos
-    cluster = await _find_cluster(topology, ca, _FIRST_SECONDS if needs_proof else _SECONDS)
+    cluster = await find_running_cluster(topology, ca, within=_FIRST_SECONDS if needs_proof else _SECONDS)
     if cluster and not cluster.problem:
         _check_nodes(topology, cluster, deployed)
     elif topology.kubeadm:
@@ -151,10 +151,6 @@ async def check_endpoint(
         _report_unchecked(topology, cluster.problem, is_error=needs_proof and os.environ.get(NO_KUBEADM) != "1")
     elif is_new and topology.bootstrap_given is None:
         _announce_empty_cluster(topology, deployed)
-
-
-async def _find_cluster(topology: Topology, ca: KeyPair, within: float) -> RunningCluster | None:
-    return await find_running_cluster(topology, ca, within=within)
 
 
 def _check_nodes(topology: Topology, cluster: RunningCluster, deployed: DeployedState) -> None:

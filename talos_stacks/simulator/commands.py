@@ -26,8 +26,6 @@ lazy from talos_stacks.simulator.rehearsal.report import current_credentials
 lazy from talos_stacks.simulator.run import STACK_NAME, Run
 lazy from talos_stacks.simulator.stackfile import StackError, StackFile, path_of, read
 
-"""Errors that are printed without a traceback."""
-
 
 @dataclass(frozen=True)
 class Selection:

@@ -122,7 +122,7 @@ def run_program(
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
         patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
         patch.object(layers, "load_topologies", _load_examples_once),
-        nullcontext() if has_endpoint else patch.object(pki, "_find_cluster", AsyncMock(return_value=None)),
+        nullcontext() if has_endpoint else patch.object(pki, "find_running_cluster", AsyncMock(return_value=None)),
         nullcontext() if has_endpoint else patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
         _without_debug_data(),
     ):
