@@ -15,7 +15,7 @@ _MARKERS = {
     "search": ("search", "a campaign or a kill sweep, which runs before a release"),
     "exhaustive": ("exhaustive", "a variation or a long sweep of inputs, which runs at night"),
     "smoke": ("integration", "a whole stack that runs for every commit"),
-    "stack": ("exhaustive", "deploys a whole stack with Pulumi in a lab, and runs at night"),
+    "stack": ("integration", "a story, which deploys a whole stack with Pulumi in a lab"),
     "slow": ("integration", "runs for every commit, but takes too long for `make test`"),
     "needs": (
         "integration",

@@ -15,10 +15,11 @@ from cosmic_ray.work_item import WorkItem, WorkResult
 from tests.checkout import ROOT
 from tests.mutations.mutants import harmless, mutants_of
 from tests.mutations.operators import OPERATORS
-from tests.mutations.reach import record_path, save_record, watch
+from tests.mutations.reach import record_path, save_record
 from tests.mutations.scope import KINDS, all_modules, modules_of
 from tests.mutations.selection import Selection
 from tests.mutations.trials import Trials
+from tests.tiers import EVERY_COMMIT
 
 GOAL = 0.95
 SESSION = ROOT / "out/mutations/session.sqlite"
@@ -74,7 +75,9 @@ def record_reach(files: Sequence[str], workers: str) -> None:
     if not missing:
         return
     _print(f"==> recording which lines the tests of {len(missing)} files reach")
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.mutations.reach", "-n", workers, *missing]
+    tiers = [f"--tier={tier}" for tier in EVERY_COMMIT]
+    options = ["-q", "-p", "tests.mutations.reach", "-n", workers, "-m", "not stack", *tiers]
+    command = [sys.executable, "-m", "pytest", *options, *missing]
     if subprocess.run(command).returncode not in (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED):
         sys.exit("==> the tests fail without a mutant; correct that first")
     for file in missing:
@@ -132,7 +135,6 @@ def main(arguments: Sequence[str]) -> int:
     counted = [mutant for mutant in mutants if mutant.job_id not in wording]
     _print(f"==> {len(counted)} mutants, without {len(mutants) - len(counted)} that change only a message's wording")
     sample = draw(counted, options.sample, options.seed)
-    watch(mutant.mutations[0] for mutant in sample)
     record_reach(files, options.workers)
     results = run_trials([mutant for mutant in sample if mutant.job_id not in equivalent], files, options)
     return 0 if summarize(sample, results, equivalent) else 1

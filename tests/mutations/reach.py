@@ -1,26 +1,26 @@
-"""A pytest plugin that records with coverage.py which lines each in-process test of every CI run reaches.
+"""A pytest plugin that records which lines of the product each in-process test of a submission reaches.
 
-There is one record for each test file. An outdated record can only select the wrong tests, which lowers the score.
-It has only the functions that will be mutated, because all lines of the product would take too much time and memory.
+There is one record for each test file, and it serves every sample. An outdated record can only select the wrong tests,
+which lowers the score. coverage.py can tell tests apart only with a tracer, which runs for each line every time.
 """
 
 import ast
 import hashlib
 import json
+import zlib
 from collections import defaultdict
-from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
+from sys import monitoring
 
-import coverage
 import pytest
-from cosmic_ray.work_item import MutationSpec
 
 from tests.checkout import ROOT
+from tests.mutations.scope import all_modules
 from tests.tiers import EVERY_COMMIT, tier_of
 
 FOLDER = ROOT / "out/mutations/reach"
-_WATCHED = FOLDER / "watched.json"
+_TOOL = monitoring.COVERAGE_ID
 
 
 @cache
@@ -36,99 +36,107 @@ def line_names(module: str) -> dict[int, str]:
     return names
 
 
-def watch(mutations: Iterable[MutationSpec]) -> None:
-    """Limit the records to the functions of these mutations. A file tells the processes that run the tests."""
-    lines = defaultdict(list)
-    for module, function in sorted({(item.module_path.as_posix(), item.definition_name) for item in mutations}):
-        lines[module] += [name for name in line_names(module).values() if name.startswith(f"{function}:")]
-    FOLDER.mkdir(parents=True, exist_ok=True)
-    _WATCHED.write_text(json.dumps(lines))
+@cache
+def line_keys(module: str) -> dict[int, int]:
+    """Return the number by which a record knows each line of a module's functions."""
+    return {number: zlib.crc32(f"{module} {name}".encode()) for number, name in line_names(module).items()}
 
 
 def record_path(file: str) -> Path:
-    """Return where the record for the present text of a test file and of the watched functions is."""
-    digest = hashlib.sha256((ROOT / file).read_bytes() + _WATCHED.read_bytes()).hexdigest()[:12]
-    return FOLDER / f"{file}.{digest}.json"
+    """Return where the record for the present text of a test file is."""
+    return FOLDER / f"{file}.{hashlib.sha256((ROOT / file).read_bytes()).hexdigest()[:12]}.json"
 
 
-def save_record(file: str, tests: dict) -> None:
+def save_record(file: str, tests: dict[str, dict]) -> None:
+    """Save the keys of all lines that a file reaches, and for each test a number with one bit for each of them."""
+    keys = sorted(set().union(*(entry["lines"] for entry in tests.values())))
+    for entry in tests.values():
+        entry["lines"] = f"{int('0' + ''.join('01'[key in entry['lines']] for key in reversed(keys)), 2):x}"
     record_path(file).parent.mkdir(parents=True, exist_ok=True)
-    record_path(file).write_text(json.dumps(tests))
+    record_path(file).write_text(json.dumps({"keys": keys, "tests": tests}))
+
+
+def is_recorded(item: pytest.Item) -> bool:
+    """A story runs the product in other processes, which a mutant does not reach."""
+    return tier_of(item) in EVERY_COMMIT and not item.get_closest_marker("stack")
 
 
 def pytest_configure(config):
     config.pluginmanager.register(_Recorder())
 
 
+class _Lines:
+    """Collects the lines that run. Each is reported once, and then costs nothing until it is taken."""
+
+    def __init__(self):
+        self._modules = {str(ROOT / module): module for module in all_modules()}
+        self._reached = []
+        monitoring.use_tool_id(_TOOL, __name__)
+        monitoring.register_callback(_TOOL, monitoring.events.PY_START, self._on_start)
+        monitoring.register_callback(_TOOL, monitoring.events.LINE, self._on_line)
+        monitoring.set_events(_TOOL, monitoring.events.PY_START)
+
+    def _on_start(self, code, _):
+        if code.co_filename in self._modules:
+            monitoring.set_local_events(_TOOL, code, monitoring.events.LINE)
+        return monitoring.DISABLE
+
+    def _on_line(self, code, number):
+        self._reached.append((code, number))
+        return monitoring.DISABLE
+
+    def take(self) -> set[int]:
+        """Return the keys of the lines that have run since the last call."""
+        reached, self._reached = self._reached, []
+        for code in {id(code): code for code, _ in reached}.values():
+            monitoring.set_local_events(_TOOL, code, monitoring.events.NO_EVENTS)
+            monitoring.set_local_events(_TOOL, code, monitoring.events.LINE)
+        return {line_keys(self._modules[code.co_filename]).get(number) for code, number in reached} - {None}
+
+
 class _Recorder:
     def __init__(self):
-        self._watched = json.loads(_WATCHED.read_text())
-        include = [str(ROOT / module) for module in self._watched]
-        self._coverage = coverage.Coverage(data_file=None, config_file=False, include=include)
-        self._coverage.set_option("run:disable_warnings", ["no-data-collected"])
-        self._coverage.set_option("run:core", "ctrace")  # the default core has no contexts
-        self._reports = {}
-        self._running = None
+        self._lines = None
+        self._of_fixtures = defaultdict(set)
+        self._of_test = set()
+        self._reports = []
+        self._tests = defaultdict(dict)
+        self._missing = defaultdict(set)
 
-    def pytest_collection_modifyitems(self, items):
-        items[:] = [item for item in items if tier_of(item) in EVERY_COMMIT and not item.get_closest_marker("stack")]
-
-    @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_protocol(self, item):
-        if self._running is None:
-            self._coverage.start()
-        self._running = item
-        self._coverage.switch_context(item.nodeid)
-        return (yield)
+    def pytest_collection_finish(self, session):
+        for item in filter(is_recorded, session.items):
+            self._missing[item.path].add(item)
+        self._lines = _Lines()
 
     @pytest.hookimpl(wrapper=True)
     def pytest_fixture_setup(self, fixturedef):
         """Count what a shared fixture reaches for each test that uses it, not only for the first."""
         if fixturedef.scope == "function":
             return (yield)
-        self._coverage.switch_context(f"{self._running.path}:{fixturedef.argname}")
+        self._of_test |= self._lines.take()
         try:
             return (yield)
         finally:
-            self._coverage.switch_context(self._running.nodeid)
+            self._of_fixtures[fixturedef.baseid, fixturedef.argname] |= self._lines.take()
+
+    def pytest_runtest_logreport(self, report):
+        self._reports.append(report)
 
     @pytest.hookimpl(wrapper=True)
-    def pytest_runtest_makereport(self, item):
-        report = yield
-        self._reports.setdefault(item, []).append(report)
-        return report
-
-    def pytest_sessionfinish(self, session):
-        """Save the records of the files whose tests have all passed, so that the next run repeats the others."""
-        if self._running is None:
-            return
-        self._coverage.stop()
-        reached = self._lines_by_context()
-        files = defaultdict(dict)
-        unproven = {item.path for item in session.items if not self._has_passed(item)}
-        for item, reports in self._reports.items():
-            if item.path in unproven:
-                continue
-            file = item.nodeid.partition("::")[0]
-            lines = defaultdict(list)
-            for context in (item.nodeid, *(f"{item.path}:{name}" for name in item.fixturenames)):
-                for module, name in reached[context]:
-                    lines[module].append(name)
-            setup, *rest = (report.duration for report in reports)
-            files[file][item.nodeid] = {"setup": setup, "seconds": sum(rest), "lines": lines}
-        for file, tests in files.items():
-            save_record(file, tests)
-
-    def _has_passed(self, item):
-        reports = self._reports.get(item)
-        return bool(reports) and reports[-1].when == "teardown" and not any(report.failed for report in reports)
-
-    def _lines_by_context(self):
-        data = self._coverage.get_data()
-        reached = defaultdict(set)
-        for module, watched in self._watched.items():
-            names = {number: name for number, name in line_names(module).items() if name in watched}
-            for number, contexts in data.contexts_by_lineno(str(ROOT / module)).items():
-                for context in contexts if number in names else ():
-                    reached[context].add((module, names[number]))
-        return reached
+    def pytest_runtest_protocol(self, item):
+        """Save a file's record when all of its tests have passed, so that the next run repeats only the others."""
+        self._of_test, self._reports = set(), []
+        result = yield
+        lines = self._of_test | self._lines.take()
+        if not is_recorded(item) or any(report.failed for report in self._reports):
+            return result
+        for (base, name), of_fixture in self._of_fixtures.items():
+            if name in item.fixturenames and item.nodeid.startswith(base):
+                lines |= of_fixture
+        file = item.nodeid.partition("::")[0]
+        setup, *rest = (report.duration for report in self._reports)
+        self._tests[file][item.nodeid] = {"setup": setup, "seconds": sum(rest), "lines": lines}
+        self._missing[item.path].remove(item)
+        if not self._missing[item.path]:
+            save_record(file, self._tests.pop(file))
+        return result

@@ -15,6 +15,7 @@ EXCLUDED = {
 """The modules and folders that have no guard to break, each with the reason."""
 
 KINDS = {
+    "changes": r"components/changes/",
     "credentials": r"engine/credential|platforms/.*/access|state/guards",
     "drains": r"drain|outage|reboot|kubernetes_node|machine_change|transforms/|talos_upgrade/run|kept_link",
     "erasures": (
@@ -22,9 +23,11 @@ KINDS = {
         r"|invocation|stack_update|commands/(replace|reset)"
     ),
     "flags": r"flags|update/checks|invocation",
+    "gates": r"[/_]gates?\.py|lifecycle/health/|guard",
     "identity": r"identity|roster|trust|talos/guard|proxmox/guests|up/preparation",
     "kubeadm": r"kubeadm|rollout/migration|inputs/pki|running_cluster",
     "locks": r"[/_]lock|engine/recovery",
+    "own-machines": r"own_(parts|program)|update/machines",
     "plans": r"saved_plan|state/guards|confirmed_inputs|approval",
     "ports": r"engine/ports/|platforms/.*gateway|gateway_ports|node_ports",
     "quorum": r"quorum|health/etcd|member|node_removal|rejoin|rollout/(gates|slots)",
@@ -34,6 +37,7 @@ KINDS = {
     "time-limit": r"time_limit|rollout/order|changes/operations",
 }
 """Shorthands for parts of the scope, as patterns that a path contains. A module does not need to match one."""
+KINDS["guards"] = "|".join(KINDS.values())
 
 
 @cache

@@ -1,13 +1,13 @@
 """Choose the tests for a mutant among those that reach its lines."""
 
 import json
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cosmic_ray.work_item import MutationSpec
 
-from tests.mutations.reach import line_names, record_path
+from tests.mutations.reach import line_keys, line_names, record_path
 
 _SHARES = (0.005, 0.025, 0.12, 0.85)
 """How the rounds divide the budget of a mutant."""
@@ -15,7 +15,7 @@ _SHARES = (0.005, 0.025, 0.12, 0.85)
 
 @dataclass(frozen=True)
 class Candidate:
-    """A test, with the lines that it reaches in one function."""
+    """A test, with the lines that it reaches."""
 
     file: str
     position: int
@@ -23,23 +23,22 @@ class Candidate:
     seconds: float
     setup: float
     """The longest setup in the test's file, because any test may have to create a shared fixture."""
-    lines: frozenset[str]
+    lines: int
+    """One bit for each line in the record of the test's file."""
 
 
 class Selection:
     def __init__(self, files: Iterable[str]):
-        self._by_function = defaultdict(list)
+        self._records = []
         for file in files:
             record = json.loads(record_path(file).read_text())
-            setup = max((entry["setup"] for entry in record.values()), default=0)
-            for position, (test, entry) in enumerate(record.items()):
-                functions = defaultdict(set)
-                for module, lines in entry["lines"].items():
-                    for line in lines:
-                        functions[module, line.partition(":")[0]].add(line)
-                for function, lines in functions.items():
-                    candidate = Candidate(file, position, test, entry["seconds"], setup, frozenset(lines))
-                    self._by_function[function].append(candidate)
+            bits = {key: position for position, key in enumerate(record["keys"])}
+            setup = max((entry["setup"] for entry in record["tests"].values()), default=0)
+            tests = [
+                Candidate(file, position, test, entry["seconds"], setup, int(entry["lines"], 16))
+                for position, (test, entry) in enumerate(record["tests"].items())
+            ]
+            self._records.append((bits, tests))
 
     def rounds_for(self, mutation: MutationSpec, budget: float) -> list[list[Candidate]]:
         """Return as many tests as fit into the budget. The first rounds are short, because they catch most mutants."""
@@ -52,9 +51,19 @@ class Selection:
         return rounds
 
     def _reaching(self, mutation: MutationSpec) -> list[Candidate]:
+        """Return the tests that reach a mutation, each with only the lines of its function."""
         module = mutation.module_path.as_posix()
-        lines = {line_names(module)[number] for number in range(mutation.start_pos[0], mutation.end_pos[0] + 1)}
-        return [test for test in self._by_function[module, mutation.definition_name] if test.lines & lines]
+        keys = line_keys(module)
+        mutated = {keys[number] for number in range(mutation.start_pos[0], mutation.end_pos[0] + 1)}
+        prefix = f"{mutation.definition_name}:"
+        function = {keys[number] for number, name in line_names(module).items() if name.startswith(prefix)}
+        reaching = []
+        for bits, tests in self._records:
+            of_mutation, of_function = (
+                sum(1 << bits[key] for key in some if key in bits) for some in (mutated, function)
+            )
+            reaching += [replace(test, lines=test.lines & of_function) for test in tests if test.lines & of_mutation]
+        return reaching
 
 
 def _fitting(candidates: list[Candidate], seconds: float) -> set[Candidate]:

@@ -9,7 +9,7 @@ from cosmic_ray import work_item
 from cosmic_ray.mutating import mutate_code
 
 from tests.checkout import ROOT
-from tests.mutations import reach, scope
+from tests.mutations import scope
 from tests.mutations.__main__ import draw, main, summarize
 from tests.mutations.mutants import harmless, mutants_of
 from tests.mutations.operators import OPERATORS
@@ -38,19 +38,48 @@ from tests.mutations.selection import Candidate
 from tests.mutations.trials import Trials
 
 (mutant,) = [mutant for mutant in mutants_of("{MODULE}") if "mask_json unprotected" in mutant.job_id]
-tests = [Candidate("", 0, f"test_a.py::test_{{name}}", 30, 0, frozenset()) for name in ("strong", "weak", "broken")]
+tests = [Candidate("", 0, f"test_a.py::test_{{name}}", 30, 0, 0) for name in ("strong", "weak", "broken")]
 results = []
 pytest.main([], plugins=[Trials([(mutant, [[test]]) for test in tests], lambda _, result: results.append(result))])
 print(*(result.test_outcome.value for result in results))
 """
+REACHING = """
+import pytest
+from talos_stacks.core.secrets.masking import mask_json
+
+@pytest.fixture(scope="module")
+def masked(): return mask_json("a")
+
+def test_first(): mask_json("a")
+def test_elsewhere(): pass
+def test_again(): mask_json("a")
+def test_shared(masked): pass
+def test_shared_again(masked): pass
+@pytest.mark.search
+def test_search(): mask_json("a")
+"""
+SELECTION = f"""
+import pathlib, pytest
+from tests.mutations import reach, selection
+from tests.mutations.mutants import mutants_of
+
+reach.record_path = selection.record_path = lambda file: pathlib.Path(f"{{file}}.json")
+pytest.main([], plugins=[reach])
+(mutant,) = [mutant for mutant in mutants_of("{MODULE}") if "mask_json unprotected" in mutant.job_id]
+rounds = selection.Selection(["test_a.py"]).rounds_for(mutant.mutations[0], 1000)
+print(*sorted(test.test.partition("::test_")[2] for tests in rounds for test in tests))
+"""
+
+
+def last_line_of(script, tests, folder):
+    (folder / "test_a.py").write_text(tests)
+    (folder / "pytest.ini").touch()
+    variables = os.environ | {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
+    return subprocess.check_output([sys.executable, "-c", script], cwd=folder, env=variables, text=True).splitlines()[-1]
 
 
 def test_only_a_test_that_fails_because_of_the_mutant_catches_it(tmp_path):
-    (tmp_path / "test_a.py").write_text(TESTS)
-    (tmp_path / "pytest.ini").touch()
-    variables = os.environ | {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
-    output = subprocess.check_output([sys.executable, "-c", TRIALS], cwd=tmp_path, env=variables, text=True)
-    assert output.splitlines()[-1] == "killed survived survived"
+    assert last_line_of(TRIALS, TESTS, tmp_path) == "killed survived survived"
 
 
 @pytest.mark.parametrize("name", OPERATORS)
@@ -106,15 +135,8 @@ def test_path_selects_a_module_or_a_whole_folder():
     assert "talos_stacks/lifecycle/workload/longhorn.py" in modules_of("talos_stacks/lifecycle")
 
 
-def test_record_serves_only_the_functions_that_it_has_watched(tmp_path, monkeypatch):
-    monkeypatch.setattr(reach, "FOLDER", tmp_path)
-    monkeypatch.setattr(reach, "_WATCHED", tmp_path / "watched.json")
-    first, *_, last = mutants_of(MODULE)
-    paths = []
-    for mutant in (first, last, first):
-        reach.watch(mutant.mutations)
-        paths.append(reach.record_path("tests/mutations/test_score.py"))
-    assert paths[0] == paths[2] != paths[1]
+def test_mutant_gets_each_test_that_reaches_its_line_itself_or_in_a_shared_fixture(tmp_path):
+    assert last_line_of(SELECTION, REACHING, tmp_path) == "again first shared shared_again"
 
 
 @pytest.mark.parametrize("section", ["equivalent", "wording"])
