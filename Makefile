@@ -48,7 +48,6 @@ WORKERS ?= 3
 PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --dist loadgroup --no-loadscope-reorder --no-header --progress -o console_output_style=classic
 # The JUnit report, with all durations and skips, is out/TARGET.xml. Set REPORT to keep the reports of several partial runs.
 JUNIT = --junit-xml out/$(or $(REPORT),$@).xml
-ALL_BUT_SEARCHES := --tier fast --tier integration --tier exhaustive
 TEST_TOOLS := tools library tested-kubernetes linters talhelper wheels
 
 # Markers divide the tests into tiers. TESTS selects by path. A test builds the tools that it needs, except wheels.
@@ -59,37 +58,24 @@ test: setup $(if $(TESTS),wheels) ## run the quick tests, or any others: make te
 	@echo "==> all tests passed; next: make lab"
 
 .PHONY: test-integration
-test-integration: setup $(TEST_TOOLS) ## run the other tests of every CI run: guarantees, rules, released states, Talos's library
+test-integration: setup $(TEST_TOOLS) ## run the other tests of every submission, with the stories that deploy whole stacks
 	@$(PYTEST) $(JUNIT) $(or $(TESTS),--tier integration)
 
-SLOW_TOOLS = $(if $(TESTS),tools talhelper wheels,$(TEST_TOOLS)) tested-kubernetes default-kubernetes
-.PHONY: test-exhaustive
-test-exhaustive: setup $(SLOW_TOOLS) ## run all tests but the searches, or all tests of a path: make test-exhaustive [TESTS=tests/chaos REPORT=chaos]
-	@$(PYTEST) $(JUNIT) $(ALL_BUT_SEARCHES) $(if $(TESTS),--tier search $(TESTS))
-
 .PHONY: test-search
-test-search: setup $(SLOW_TOOLS) ## run the campaigns and kill sweeps, before a release: make test-search [TESTS=tests/careless]
-	@$(PYTEST) $(JUNIT) --tier search $(TESTS)
+test-search: setup $(TEST_TOOLS) $(if $(TESTS),,default-kubernetes) ## run the searches with a fresh seed, before a release: make test-search [TESTS=tests/search] [SEED=7] [N=10]
+	@export SEED=$(or $(SEED),$$RANDOM); echo "==> the seed is $$SEED"; $(PYTEST) $(JUNIT) --tier search $(TESTS)
 
-.PHONY: test-shard
-test-shard: setup $(TEST_TOOLS) default-kubernetes ## run one fixed group of the files of test-exhaustive, by default the first: make test-shard SHARD=3
-	@$(PYTEST) --junit-xml out/$(or $(REPORT),$@)-$(or $(SHARD),1).xml $(ALL_BUT_SEARCHES) --group $(or $(SHARD),1)
-
-PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,fresh_clone plans saved_plans released_states rotate_ca cancellation))
+PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,tutorial released_state upgrade repairs))
 .PHONY: test-pulumi
-test-pulumi: setup tools ## run the tests that depend most on Pulumi's release, with the pulumi on PATH
-	@$(PYTEST) $(JUNIT) $(ALL_BUT_SEARCHES) $(PULUMI_TESTS)
-
-.PHONY: shards
-shards: setup ## list the groups of test-shard, or the files of one: make shards [SHARD=3]
-	@$(BIN)/python -m tests.groups $(if $(SHARD),--group $(SHARD))
+test-pulumi: setup tools wheels ## run the stories that depend most on Pulumi's release, with the pulumi on PATH
+	@$(PYTEST) $(JUNIT) $(PULUMI_TESTS)
 
 .PHONY: durations
 durations: setup ## print the slowest test files of the JUnit reports in out/
 	@$(BIN)/python -m tests.slowest $(wildcard out/*.xml)
 
 .PHONY: mutations
-mutations: setup $(if $(TESTS),,$(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=quorum] [SAMPLE=200 SEED=7] [TESTS=tests/lifecycle/health]
+mutations: setup $(if $(TESTS),,$(TEST_TOOLS)) ## break the guards, and count what the tests catch: make mutations [MODULE=guards] [SAMPLE=100 SEED=7] [TESTS=tests/lifecycle/health]
 	@$(BIN)/python -m tests.mutations --workers $(WORKERS) $(if $(MODULE),--module $(MODULE)) $(if $(TESTS),--tests $(TESTS)) \
 		$(if $(OPERATORS),--operators $(OPERATORS)) \
 		$(if $(SAMPLE),--sample $(SAMPLE)) $(if $(SEED),--seed $(SEED)) $(if $(BUDGET),--budget $(BUDGET)) $(if $(filter yes,$(RESUME)),--resume)
@@ -97,10 +83,6 @@ mutations: setup $(if $(TESTS),,$(TEST_TOOLS)) ## break the guards, and count wh
 .PHONY: test-real
 test-real: setup ## test the whole lifecycle on four real machines, which it ERASES after asking, or on a Proxmox VE host: see tests/real/README.md
 	@$(BIN)/python -m tests.real
-
-.PHONY: chaos
-chaos: setup tools ## apply random changes, faults and kills to a simulated cluster: make chaos N=1000 [SEED=7] [ENGINE=yes] [VMS=yes] [STORAGE=longhorn]
-	@$(BIN)/python -m tests.chaos --steps $(or $(N),100) $(if $(SEED),--seed $(SEED))$(if $(ENGINE), --engine)$(if $(VMS), --vms)$(if $(STORAGE), --storage $(STORAGE))
 
 .PHONY: check
 check: setup ## check formatting, lint, types and import contracts
@@ -176,7 +158,7 @@ kubernetes: setup ## find the Kubernetes control planes for LAB_KUBERNETES=real 
 tested-kubernetes: setup
 	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.33 v1.34
 
-# Only the slow tests run a new cluster's version, which .ci/install does not provide.
+# Only a search runs a new cluster's version, which .ci/install does not provide.
 .PHONY: default-kubernetes
 default-kubernetes: setup
 	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.36
@@ -245,11 +227,3 @@ draw: reference ## regenerate the diagrams of the example stacks; the same as `m
 .PHONY: docs
 docs: setup ## build the manual as a searchable site in dist/site; a broken link is an error
 	@$(BIN)/mkdocs build --strict
-
-.PHONY: fuzz
-fuzz: setup ## test with new random topologies, patches and stack files: make fuzz FUZZ=20000
-	@FUZZ=$(or $(FUZZ),5000) $(BIN)/python -m pytest -q --timeout 0 --hypothesis-show-statistics $(ALL_BUT_SEARCHES) tests/fuzz
-
-.PHONY: fuzz-oracle
-fuzz-oracle: setup library ## compare machinery/ with Talos's library on new random patches and all edge cases: make fuzz-oracle N=20000
-	@FUZZ_ORACLE=$(or $(N),5000) $(BIN)/python -m pytest -q --timeout 0 tests/oracle

@@ -8,8 +8,6 @@ from pathlib import Path
 
 import pytest
 import pytest_asyncio
-from hypothesis import settings
-from hypothesis.internal.conjecture import providers
 from xdist.remote import Producer
 from xdist.scheduler import LoadFileScheduling
 
@@ -23,25 +21,17 @@ lazy from tests.simulator.machine.lab import Lab
 
 pytest_plugins = (
     "pytester",
-    "tests.groups",
     "tests.guarantee_skips",
     "tests.memory_cluster.fixtures",
     "tests.other_tools",
     "tests.progress_line",
+    "tests.search.seeds",
     "tests.tiers",
     "tests.unretrieved",
 )
 
-# Hypothesis uses the same examples every time. `make fuzz` tries new ones.
-settings.register_profile("tests", derandomize=True, database=None, deadline=None)
-settings.load_profile("tests")
-# Hypothesis also draws constants from all imported local modules, so the examples would depend on which tests a worker
-# ran before. It has no setting for this.
-if not os.environ.get("FUZZ"):
-    providers._get_local_constants = lambda: providers._local_constants
 _COUNTERS = {
     "pairs": "results of machinery/ match Talos's Go library",
-    "steps": "chaos steps, and every round converged",
 }
 """The summary line for each property that tests record with ``record_property``."""
 

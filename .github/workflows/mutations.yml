@@ -21,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/prepare # zizmor: ignore[self-repository] actionlint rejects the newer syntax
       - run: .ci/install
-      - run: make mutations SAMPLE=300 SEED="$GITHUB_RUN_NUMBER"
+      - run: make mutations MODULE=guards SAMPLE=300 SEED="$GITHUB_RUN_NUMBER"
         env:
           TALOS_STACKS_DOWNLOADS: "off" # as in .ci/run, so that the cache has the programs
           WITHOUT_SHARED: "yes" # the schemas and recordings of other projects are not in this repository

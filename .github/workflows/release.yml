@@ -14,13 +14,24 @@ jobs:
     permissions:
       contents: read
 
-  shards:
-    uses: ./.github/workflows/nightly.yml # zizmor: ignore[self-repository] actionlint rejects the newer syntax
+  search:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
     permissions:
       contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare # zizmor: ignore[self-repository] actionlint rejects the newer syntax
+      - run: .ci/install
+      - run: make test-search
+        env:
+          TALOS_STACKS_DOWNLOADS: "off" # as in .ci/run, so that the cache has the programs
+          WITHOUT_SHARED: "yes" # the schemas and recordings of other projects are not in this repository
 
   release:
-    needs: [test, shards]
+    needs: [test, search]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release

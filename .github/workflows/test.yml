@@ -1,4 +1,4 @@
-# Runs the checks and the tests of every commit. Runs on main fill the cache that pull requests start from.
+# Runs the checks and the tests of every submission. Runs on main fill the cache that pull requests start from.
 name: test
 on:
   pull_request:
@@ -50,7 +50,7 @@ jobs:
         env:
           TALOS_STACKS_GO_FALLBACK: "off"
       - name: Run pulumi install, preview, up and destroy in a fresh clone
-        run: .venv/bin/python -m pytest tests/e2e/test_fresh_clone.py
+        run: .venv/bin/python -m pytest tests/e2e/test_tutorial.py
         env:
           REAL_INSTALL: "yes"
 
