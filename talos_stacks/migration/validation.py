@@ -1,7 +1,6 @@
 """The validation that `talos-stacks check` and the Pulumi program share. It needs no state and no network."""
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -88,12 +87,17 @@ def _of_other_stacks[T: (Topology, Foundation)](
 
     There are none unless the stack's own file defines ``own_name``, because a program may take it from any file.
     """
-    parts: list[tuple[str, T]] = []
-    for name in stackfile.names(project):
-        with suppress(stackfile.StackFileError, TopologyError):
-            parts += ((name, part) for part in read(name))
-    is_defined = any((name, part.name) == (stack, own_name) for name, part in parts)
-    return [(name, part) for name, part in parts if is_defined and name != stack]
+
+    def parts(name: str) -> list[T]:
+        try:
+            return read(name)
+        except stackfile.StackFileError, TopologyError:
+            return []
+
+    names = stackfile.names(project)
+    if stack not in names or all(part.name != own_name for part in parts(stack)):
+        return []
+    return [(name, part) for name in names if name != stack for part in parts(name)]
 
 
 def _misplaced_in_data(raw_cluster: object, project: Path) -> tuple[list[Misplaced], list[Misplaced]]:
