@@ -15,7 +15,6 @@ import pulumi
 import yaml
 from google.protobuf.json_format import MessageToDict
 from pulumi.runtime import mocks, settings
-from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.inputs import project_folder
 from talos_stacks.components.state.migrations import StateReader
 
@@ -33,8 +32,7 @@ from talos_stacks.state import StateIndex, is_secret
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.report import report_file
 from tests.checkout import ROOT
-from tests.components.mocked import RecordingMonitor, run_program, standard_program
-from tests.components.platforms.engine import _call_hook
+from tests.components.mocked import RecordingMonitor, run_program, standard_program, state_entry
 
 NODE = "cp-1"
 ENCRYPTED = "(encrypted)"
@@ -74,17 +72,11 @@ class StateMonitor(RecordingMonitor):
         super().__init__(mocks)
         self.update = update
 
-    def make_urn(self, parent, type_, name):
-        """Name all ancestors, as Pulumi does. The mock names only the parent."""
-        ancestors = f"{parent.split('::')[2]}$" if parent else ""
-        return f"urn:pulumi:own::talos-stacks::{ancestors}{type_}::{name}"
-
     def RegisterResource(self, request):  # noqa: N802 - the gRPC method name
         response = super().RegisterResource(request)
-        urn, values = response.urn, {"inputs": request.object, "outputs": response.object}
-        new = {"urn": urn, "type": request.type, "id": response.id, "parent": request.parent}
-        self.update.state[urn] = new | {name: _known(value) for name, value in values.items()}
-        self.update.public[urn] = {"inputs": unencrypted(request.object)}
+        new = self.update.state[response.urn] = state_entry(request, response)
+        new |= {"inputs": _known(request.object), "outputs": _known(response.object)}
+        self.update.public[response.urn] = {"inputs": unencrypted(request.object)}
         return response
 
     def RegisterResourceOutputs(self, request):  # noqa: N802 - the gRPC method name
@@ -124,7 +116,7 @@ class Stack:
 
     def run_program(self, secrets, previous=None):
         """Preview the program, with the hooks that report changes."""
-        update, old, hooks = Update(), previous.state if previous else {}, {}
+        update, old = Update(), previous.state if previous else {}
         masking._registry = masking._Registry()  # as in a new process
 
         class Monitor(StateMonitor):
@@ -133,13 +125,9 @@ class Stack:
                 urn, new = response.urn, update.state[response.urn]
                 is_update = urn in old and old[urn]["inputs"] != new["inputs"]
                 for name in request.hooks.before_update if is_update else ():
-                    hook, loop = hooks[name]
                     if name.startswith("report "):
-                        asyncio.run_coroutine_threadsafe(_call_hook(hook, new, old[urn]), loop).result()
+                        self.hooks.call(name, new, old[urn])
                 return response
-
-        def keep_hook(_, hook):
-            hooks[hook.name] = hook, asyncio.get_running_loop()
 
         errors = set()
         with (
@@ -147,8 +135,6 @@ class Stack:
             patch.dict(os.environ, file.environment),
             patch.object(project_folder, "PROJECT", self.folder),
             patch.object(StateReader, "resources", list(old.values())),
-            patch.object(_CallbackServicer, "register_resource_hook", keep_hook),
-            patch.object(_CallbackServicer, "register_error_hook", keep_hook),
             patch.object(mocks.MockEngine, "Log", update.log),
         ):
             try:

@@ -1,8 +1,9 @@
 """Run a Pulumi program against Pulumi's mocks, without an engine, providers or machines."""
 
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
+from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 from typing import Any, cast
@@ -10,6 +11,7 @@ from unittest.mock import AsyncMock, patch
 
 import psutil
 import pulumi
+from google.protobuf.struct_pb2 import Struct
 from pulumi.runtime import mocks, resource
 from pulumi.runtime.proto import resource_pb2
 from talos_stacks.components.inputs import pki
@@ -22,12 +24,17 @@ from talos_stacks.components.testing import ClusterMocks, Monitor, run_in_monito
 from talos_stacks.components.testing import plain as plain
 from talos_stacks.components.update import new_cluster
 
+from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node.open_records import OpenRecords
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.machineconfig import layers
 from talos_stacks.machineconfig.layers import load_topologies
+from talos_stacks.migration import exposed_secrets
+from talos_stacks.project.git_ignore import FileToCommit, files_git_would_commit
+from talos_stacks.simulator.fake_providers.values import decode
 from talos_stacks.topology import Topology
 from tests.checkout import ROOT
+from tests.components.callbacks import Hooks, Resource, without_servers
 from tests.components.transforms.engine import Transforms
 from tests.topology.samples import FOUNDATION_OUTPUTS
 
@@ -63,10 +70,7 @@ def requests(
     secrets: Mapping[str, str] | None = None,
     preview: bool = False,
 ) -> dict[tuple[str, str], Request]:
-    """Run the standard program and return each registration request, which includes the options, by kind and name.
-
-    A ``preview`` is ten times as fast, because it starts no servers.
-    """
+    """Run the standard program and return each registration request, which includes the options, by kind and name."""
     parts = {"cluster": cluster, "foundation": foundation}
     return _run_stack(parts, secrets, lambda kind, name: {}, preview=preview).requests
 
@@ -112,6 +116,7 @@ def run_program(
     ``talos`` returns what a node reports about its machine. The endpoint is queried only with ``has_endpoint``.
     """
     recorded = Mocks(outputs)
+    monitor = (engine or RecordingMonitor)(recorded)
     with (
         patch.object(HealthProbe, "etcd_exists", AsyncMock(return_value=None)),  # no control plane responds
         patch.object(machine_reports, "query_machine", AsyncMock(side_effect=lambda node, *_, **__: talos(node))),
@@ -122,13 +127,16 @@ def run_program(
         # No Pulumi command runs, and the program would search all processes of the host for one a dozen times.
         patch.multiple(psutil.Process, children=lambda _, recursive: [], parents=lambda _: []),
         patch.object(layers, "load_topologies", _load_examples_once),
+        patch.object(exposed_secrets, "files_git_would_commit", _search_unless_checkout),
         nullcontext() if has_endpoint else patch.object(pki, "find_running_cluster", AsyncMock(return_value=None)),
         nullcontext() if has_endpoint else patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
         _without_debug_data(),
+        without_servers(),
+        monitor.hooks.collecting(),
     ):
         run_in_monitor(
             program,
-            (engine or RecordingMonitor)(recorded),
+            monitor,
             project=project,
             stack=stack,
             config={key: json.dumps(value) for key, value in (config or {}).items()},
@@ -145,6 +153,11 @@ def _example_topologies() -> list[Topology]:
 
 def _load_examples_once(project: Path) -> list[Topology]:
     return _example_topologies() if project.resolve() == ROOT else load_topologies(project)
+
+
+def _search_unless_checkout(project: Path, markers: Sequence[str]) -> Iterable[FileToCommit]:
+    """Git would need a third of the time of a run to search this repository for private keys."""
+    return () if project.resolve() == ROOT else files_git_would_commit(project, markers)
 
 
 @contextmanager
@@ -190,11 +203,20 @@ class Mocks(ClusterMocks):
 
 
 class RecordingMonitor(Monitor):
-    """Records the registration requests, because Pulumi's mocks drop the resource options. It also runs transforms."""
+    """What all imitations of Pulumi's engine share: its URNs, transforms, hooks and state entries.
+
+    It also records the registration requests, because Pulumi's mocks drop the resource options.
+    """
 
     def __init__(self, recorded: Mocks) -> None:
         super().__init__(recorded)
         self._transforms = Transforms()
+        self.hooks = Hooks()
+
+    def make_urn(self, parent: str, type_: str, name: str) -> str:
+        """Name the types of all ancestors but the stack. Pulumi's mocks name that of the parent."""
+        types = f"{parent.split('::')[2]}${type_}".removeprefix(f"{tokens.STACK}$") if parent else type_
+        return super().make_urn("", types, name)
 
     def RegisterStackTransform(self, request: Any) -> Any:  # noqa: N802 - the gRPC method name
         self._transforms.of_stack.append(request)
@@ -205,3 +227,23 @@ class RecordingMonitor(Monitor):
         monitor = cast(Mocks, self.mocks)
         monitor.requests[request.type.rpartition(":")[2], request.name] = request
         return super().RegisterResource(request)  # type: ignore[no-untyped-call]
+
+
+def state_entry(request: Request, response: Any) -> Resource:
+    """Return what Pulumi stores of a registration."""
+    return {
+        "urn": response.urn,
+        "type": request.type,
+        "id": response.id,
+        "parent": request.parent,
+        "provider": request.provider,
+        "created": datetime.now(UTC).isoformat(),
+        "inputs": decode(request.object),
+        "outputs": decode(response.object),
+        "retainOnDelete": request.retainOnDelete,
+        "replacementTrigger": decode(Struct(fields={"value": request.replacement_trigger}))["value"],
+        "ignoreChanges": list(request.ignoreChanges),
+        "replaceWith": list(request.replace_with),
+        "dependencies": list(request.dependencies),
+        "propertyDependencies": {name: list(item.urns) for name, item in request.propertyDependencies.items()},
+    }

@@ -10,7 +10,6 @@ from typing import Any
 from unittest.mock import AsyncMock, patch
 
 import pulumi
-from pulumi.runtime._callbacks import _CallbackServicer
 from talos_stacks.components.nodes.machine_reports import MachineReport
 from talos_stacks.components.state.migrations import StateReader, remove_disk_gaps
 
@@ -113,8 +112,6 @@ class Deployment:
             patch.object(ImageFactory, "build", self.build_image),
             patch.object(StateReader, "read_during", reading(previous)),
             patch.object(StateReader, "resources", self.applied) if self.applied else nullcontext(),
-            patch.object(_CallbackServicer, "register_resource_hook", lambda _, hook: engine.add_hook(hook)),
-            patch.object(_CallbackServicer, "register_error_hook", lambda _, hook: engine.add_hook(hook)),
         ):
             run_program(
                 self.program,

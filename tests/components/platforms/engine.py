@@ -4,32 +4,25 @@ It follows pkg/resource/deploy/step_generator.go of Pulumi 3.274.1. All other re
 contacted. Only the hooks in components/nodes run, and ``protect`` is not enforced.
 """
 
-import asyncio
 import contextlib
 import copy
-import inspect
 import re
 import threading
 from collections.abc import Collection
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-import pulumi
-from google.protobuf.struct_pb2 import Struct
-from pulumi.runtime import rpc
 from pulumi.runtime.proto import provider_pb2 as proto
 from pulumi.runtime.proto import resource_pb2
 
 from talos_stacks.simulator.fake_providers.values import UNKNOWN, decode, encode
-from tests.components.mocked import Mocks, RecordingMonitor, Request
+from tests.components.callbacks import Resource as Resource
+from tests.components.mocked import Mocks, RecordingMonitor, Request, state_entry
 from tests.components.platforms.plugin import LocalPlugin, StepError
 from tests.components.platforms.sites import Site
 from tests.state_entries import resource_kind, resource_name
 
 _GUARDS = ("guards", "hooks", "imports", "machine_plan")
-
-Resource = dict[str, Any]
-"""A resource in the format of Pulumi's state."""
 
 
 class Step(NamedTuple):
@@ -57,16 +50,10 @@ class Engine:
         self.steps: list[Step] = []
         self._plugin, self._state, self._is_preview = plugin, state, preview
         self._hook_modules = tuple(f"talos_stacks.components.nodes.{name}" for name in (site.kind, *_GUARDS))
-        self._hooks: dict[str, tuple[pulumi.ResourceHook, asyncio.AbstractEventLoop]] = {}
         self._obsolete = dict(state)
         """The resources to delete at the end: those that were replaced, or not registered."""
         self._replaced: set[str] = set()
         self._lock = threading.Lock()
-
-    def add_hook(self, hook: pulumi.ResourceHook) -> None:
-        """Keep a hook if the platform defines it."""
-        if getattr(hook.callback, "func", hook.callback).__module__.startswith(self._hook_modules):
-            self._hooks[hook.name] = hook, asyncio.get_running_loop()
 
     def monitor(self, mocks: Mocks) -> RecordingMonitor:
         """Return the resource monitor that passes the program's registrations to this engine."""
@@ -89,7 +76,9 @@ class Engine:
                     return super().Invoke(request)  # type: ignore[no-untyped-call]
                 return engine._invoke(request)  # without the lock, because a step's hook may call a function
 
-        return Monitor(mocks)
+        monitor = Monitor(mocks)
+        self._hooks = monitor.hooks
+        return monitor
 
     def configure_from_state(self) -> None:
         """Configure the provider for an operation that does not run the program."""
@@ -131,22 +120,7 @@ class Engine:
         return resource_pb2.ResourceInvokeResponse(**{"return": getattr(result, "return")})
 
     def _register(self, request: Request, mocked: Any) -> Any:
-        new: Resource = {
-            "urn": mocked.urn,
-            "type": request.type,
-            "id": mocked.id,
-            "parent": request.parent,
-            "provider": request.provider,
-            "created": datetime.now(UTC).isoformat(),
-            "inputs": decode(request.object),
-            "outputs": decode(mocked.object),
-            "retainOnDelete": request.retainOnDelete,
-            "replacementTrigger": decode(Struct(fields={"value": request.replacement_trigger}))["value"],
-            "ignoreChanges": list(request.ignoreChanges),
-            "replaceWith": list(request.replace_with),
-            "dependencies": list(request.dependencies),
-            "propertyDependencies": {name: list(item.urns) for name, item in request.propertyDependencies.items()},
-        }
+        new = state_entry(request, mocked)
         aliases = (mocked.urn.removesuffix(request.name) + alias.spec.name for alias in request.aliases)
         old = next((self._state[urn] for urn in (mocked.urn, *aliases) if urn in self._state), None)
         if old:
@@ -272,27 +246,20 @@ class Engine:
         self._state[new["urn"]] = new
 
     def _run_hooks(self, names: Any, new: Resource, old: Resource | None) -> None:
-        for hook, loop in (self._hooks[name] for name in names if name in self._hooks):
+        for hook in self._hooks_of_platform(names):
             if not self._is_preview or (hook.opts and hook.opts.on_dry_run):
-                asyncio.run_coroutine_threadsafe(_call_hook(hook, new, old), loop).result()
+                self._hooks.call(hook.name, new, old)
 
     def _run_error_hooks(self, names: Any, new: Resource, operation: str, error: StepError) -> None:
-        identity = (new["urn"], str(new["id"]), resource_name(new), new["type"])
-        failure = pulumi.ErrorHookArgs(*identity, failed_operation=operation, errors=[str(error)])
-        for hook, loop in (self._hooks[name] for name in names if name in self._hooks):
-            asyncio.run_coroutine_threadsafe(hook(failure), loop).result()
+        for hook in self._hooks_of_platform(names):
+            self._hooks.call_on_error(hook.name, new, operation, error)
 
-
-async def _call_hook(hook: pulumi.ResourceHook, new: Resource, old: Resource | None) -> None:
-    values = {
-        f"{age}_{part}": rpc.deserialize_properties(encode(resource[part]), keep_unknowns=True)
-        for age, resource in (("new", new), ("old", old))
-        for part in ("inputs", "outputs")
-        if resource
-    }
-    result = hook(pulumi.ResourceHookArgs(new["urn"], str(new["id"]), resource_name(new), new["type"], **values))
-    if inspect.isawaitable(result):
-        await result
+    def _hooks_of_platform(self, names: Any) -> list[Any]:
+        return [
+            hook
+            for hook in (self._hooks.by_name[name] for name in names)
+            if getattr(hook.callback, "func", hook.callback).__module__.startswith(self._hook_modules)
+        ]
 
 
 def _step(operation: str, resource: Resource) -> Step:

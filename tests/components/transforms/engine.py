@@ -6,14 +6,15 @@ sends no output values.
 
 import copy
 
-import grpc
-from pulumi.runtime.proto import callback_pb2, callback_pb2_grpc
+from pulumi.runtime.proto import callback_pb2
 from pulumi.runtime.proto.resource_pb2 import (
     RegisterResourceRequest,
     TransformRequest,
     TransformResourceOptions,
     TransformResponse,
 )
+
+from tests.components.callbacks import invoke
 
 _FIELDS = {
     "additionalSecretOutputs": "additional_secret_outputs",
@@ -56,7 +57,8 @@ class Transforms:
             options.delete_before_replace = request.deleteBeforeReplace
         identity = {"type": request.type, "name": request.name, "custom": request.custom, "parent": request.parent}
         for callback in callbacks:
-            response = _invoke(callback, TransformRequest(properties=request.object, options=options, **identity))
+            call = TransformRequest(properties=request.object, options=options, **identity)
+            response = TransformResponse.FromString(invoke(callback, call))
             if response.HasField("options"):
                 options = response.options
             if response.HasField("properties"):
@@ -72,10 +74,3 @@ class Transforms:
 
 def _renamed(message, names):
     return {names[field.name]: value for field, value in copy.deepcopy(message).ListFields() if field.name in names}
-
-
-def _invoke(callback: callback_pb2.Callback, request: TransformRequest) -> TransformResponse:
-    """Raise ``grpc.RpcError`` if the transform fails, which the SDK reports as the error of the registration."""
-    with grpc.insecure_channel(callback.target) as channel:
-        call = callback_pb2.CallbackInvokeRequest(token=callback.token, request=request.SerializeToString())
-        return TransformResponse.FromString(callback_pb2_grpc.CallbacksStub(channel).Invoke(call).response)
