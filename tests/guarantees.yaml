@@ -73,7 +73,6 @@ Updates:
   - text: The fix for a rejected manifest deletes no object that holds data.
     every_run:
       - lifecycle/manifests/test_fixes.py::test_object_with_data_is_not_deleted
-    later:
       - simulator/machine/test_kubernetes.py::test_advice_migrates_a_crd_and_keeps_its_objects
   - text: Control plane nodes change one at a time, before the workers.
     every_run:
@@ -141,8 +140,9 @@ Updates:
     every_run:
       - lifecycle/rollout/test_usable_cluster.py::test_every_node_must_register_and_the_endpoint_must_answer
       - lifecycle/rollout/test_usable_cluster.py::test_addons_are_recognized_in_manifests
+      - lifecycle/rollout/test_usable_cluster.py::test_gate_waits_only_for_a_cloud_controller_that_the_manifests_install
+      - lifecycle/rollout/test_usable_cluster.py::test_gate_waits_for_the_cni_that_the_manifests_install
     later:
-      - lifecycle/rollout/test_usable_cluster.py::test_real_kubernetes_waits_for_what_the_manifests_install
       - e2e/test_platform_parity.py::test_first_update_fails_until_the_cloud_controller_has_a_valid_key
   - text: A first update that has failed is finished by the next one, and a failed pull is named.
     every_run:
@@ -312,9 +312,9 @@ Updates:
   - text: The Kubernetes API stays available in a kubeadm migration.
     every_run:
       - components/rollout/test_migration_order.py::test_each_node_joins_before_the_node_it_replaces_is_removed
-      - lifecycle/kubeadm_removal/test_run.py::test_control_plane_leaves_etcd_only_after_power_off
-      - lifecycle/kubeadm_removal/test_run.py::test_removal_is_blocked_while_another_member_is_down
       - components/rollout/test_migration_gates.py::test_gate_blocks_while_a_kubeadm_node_holds_the_vip
+      - lifecycle/kubeadm_removal/test_precautions.py::test_control_plane_is_drained_and_off_before_it_leaves_etcd
+      - lifecycle/kubeadm_removal/test_precautions.py::test_nothing_is_written_while_another_member_is_down
     later:
       - e2e/test_kubeadm_migration.py::test_migration_survives_a_kill_and_a_blocked_drain
   - text: Imported secrets join no kubeadm cluster that answers and that the stack does not describe.
@@ -332,7 +332,6 @@ Updates:
     every_run:
       - lifecycle/kubeadm_removal/test_precautions.py::test_machine_stays_until_the_node_of_its_successor_is_ready
       - lifecycle/kubeadm_removal/test_precautions.py::test_control_plane_stays_while_the_api_servers_cannot_read_each_others_secrets
-      - lifecycle/kubeadm_removal/test_run.py::test_removal_waits_for_the_successors_node
   - text: A kubeadm machine is drained only when the pod network of the Talos nodes works.
     every_run:
       - lifecycle/kubeadm_removal/test_pod_network.py::test_dropped_traffic_keeps_the_old_machine
@@ -379,8 +378,8 @@ Updates:
       - e2e/test_kubeadm_migration_faults.py::test_each_fault_stops_the_migration_until_it_is_fixed
   - text: A kubeadm migration can go back.
     every_run:
-      - lifecycle/kubeadm_removal/test_run.py::test_node_reverted_to_kubeadm_is_detected_and_not_reset
       - components/changes/test_migration.py::test_reverted_nodes_can_migrate_again_one_by_one
+      - lifecycle/kubeadm_removal/test_members.py::test_node_reverted_to_kubeadm_is_detected_and_not_reset
     later:
       - e2e/test_kubeadm_migration.py::test_rollback_works_while_a_kubeadm_control_plane_remains
   - text: '`talos-stacks update` keeps the files that you changed.'
@@ -478,8 +477,7 @@ Data:
     every_run:
       - lifecycle/node/test_erased_disks.py::test_wait_warns_once_and_ends_early_only_without_a_spare_node
       - lifecycle/node/test_erased_disks.py::test_wait_for_a_degraded_volume_prints_the_commands
-    later:
-      - lifecycle/node/test_erased_disks.py::test_rejoin_finishes_once_the_printed_commands_have_run
+      - lifecycle/node/test_health_checks.py::test_rejoin_finishes_once_the_printed_commands_have_run
   - text: The last replica of a Longhorn volume is not erased.
     every_run:
       - lifecycle/node/test_outage.py::test_last_replica_stops_only_an_erasure
@@ -515,7 +513,6 @@ Data:
   - text: '`up` creates no second stack for a cluster that it can detect.'
     every_run:
       - cli/test_second_stack.py::test_stack_is_created_only_while_no_machine_is_configured
-    later:
       - cli/test_organizations.py::test_stack_of_another_organization_is_named_and_not_created_again
   - text: Another cluster's talosconfig is rejected.
     every_run:
@@ -569,7 +566,6 @@ Data:
       - e2e/test_node_changes.py::test_deleted_node_entries_are_rejected_together_by_name
   - text: A machine with a Ready Node does not count as dead.
     every_run:
-      - lifecycle/node_removal/test_run.py::test_unreachable_machine_with_ready_node_is_not_dead
       - lifecycle/node_removal/test_silent_machine.py::test_machine_with_a_ready_node_is_not_dead
   - text: '`etcd rejoin` erases no member that could then copy corrupt data.'
     every_run:
@@ -586,12 +582,10 @@ Data:
       - cli/test_replace.py::test_new_machine_is_kept_until_the_replacement_has_finished
   - text: '`wipe` erases only the disk that it showed, even if device names change.'
     every_run:
-      - cli/test_wipe_identity.py::test_swap_during_the_question_wipes_the_disk_that_was_shown
       - cli/test_wipe_identity.py::test_repetition_after_a_timeout_and_a_swap_wipes_no_second_disk
       - cli/node_commands/test_wipe.py::test_swap_during_the_question_wipes_the_disk_that_was_shown
   - text: '`wipe` rejects the system disk.'
     every_run:
-      - cli/test_reset_wipe.py::test_system_disk_is_not_wiped
       - cli/node_commands/test_wipe.py::test_system_disk_is_rejected_with_a_list_of_the_data_disks
   - text: A failed hardware check erases no disk.
     every_run:
@@ -827,8 +821,8 @@ Data:
   - text: A snapshot that cannot be stored stops the step.
     every_run:
       - components/rollout/test_etcd_backup.py::test_snapshot_that_cannot_be_stored_stops_the_update
-      - cli/test_etcd_repairs.py::test_member_is_not_erased_if_the_snapshot_cannot_be_stored
       - components/rollout/test_upgrade_preflight.py::test_failed_pull_or_snapshot_lets_no_node_upgrade
+      - cli/node_commands/test_rejoin.py::test_member_is_not_erased_if_the_snapshot_cannot_be_stored
   - text: An untested version requires a snapshot.
     every_run:
       - components/changes/test_untested_versions.py::test_snapshot_comes_first
@@ -839,7 +833,7 @@ Data:
   - text: No snapshot is taken from a corrupt etcd member.
     every_run:
       - lifecycle/snapshots/test_source_member.py::test_no_snapshot_is_taken_from_a_corrupt_member
-      - cli/test_etcd_repairs.py::test_rejoin_repairs_the_corrupt_member_and_no_other
+      - cli/test_etcd.py::test_rejoin_repairs_the_corrupt_member_and_no_other
   - text: After the loss of all etcd data, `up` changes nothing, and names the restore of the newest snapshot.
     every_run:
       - advice/test_total_loss.py::test_restore_of_the_newest_snapshot_is_named_and_works
@@ -849,21 +843,21 @@ Data:
       - e2e/test_total_loss.py::test_deleted_vm_of_the_only_control_plane_is_not_recreated_and_the_stack_can_be_destroyed
   - text: A restore saves the current data first.
     every_run:
-      - cli/test_etcd_repairs.py::test_restore_goes_back_in_time_and_saves_the_current_data
       - cli/etcd_restore/test_current_data.py::test_current_data_is_saved_before_the_first_reset
+      - cli/test_etcd.py::test_restore_goes_back_in_time_and_saves_the_current_data
   - text: A bad snapshot or an unreachable member stops a restore first.
     every_run:
-      - cli/test_etcd.py::test_restore_rejects_healthy_quorum_wrong_file_and_wrong_key
       - cli/etcd_restore/test_checks.py::test_copied_database_needs_skip_hash_check
       - cli/etcd_restore/test_checks.py::test_silent_control_plane_must_be_declared_lost
+      - cli/etcd_restore/test_lost_members.py::test_file_that_is_missing_or_no_snapshot_erases_nothing
+      - cli/etcd_restore/test_checks.py::test_snapshot_for_another_key_needs_its_identity
   - text: A restore rejects another cluster's snapshot.
     every_run:
-      - cli/test_etcd_restore.py::test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state
-      - cli/test_etcd_restore.py::test_snapshot_of_a_copy_with_the_same_secrets_needs_the_option
       - cli/etcd_restore/test_checks.py::test_snapshot_of_another_cluster_erases_nothing
+      - cli/etcd_restore/test_checks.py::test_without_the_state_the_cas_come_from_a_configured_control_plane
+      - cli/test_etcd_restore.py::test_origin_is_read_from_a_snapshot_and_from_a_copied_database
   - text: A restore erases only what was confirmed.
     every_run:
-      - cli/test_etcd_restore.py::test_members_that_return_during_the_question_stop_the_restore
       - lifecycle/snapshots/test_restore.py::test_restore_destroys_nothing_that_was_not_confirmed
       - cli/etcd_restore/test_checks.py::test_quorum_that_returns_during_the_question_stops_the_restore
   - text: '`export` writes the deployed configs, and a failure leaves no key for Git.'
@@ -878,14 +872,12 @@ Data:
       - e2e/test_repairs.py::test_quota_is_raised_during_the_alarm
   - text: After a restore, clients list their objects again, and each running worker has a Node.
     every_run:
-      - cli/test_etcd_repairs.py::test_restore_goes_back_in_time_and_saves_the_current_data
       - cli/etcd_restore/test_run.py::test_deployed_worker_registers_again_although_the_stack_file_lacks_it
-    later:
-      - lifecycle/snapshots/test_revision.py::test_watch_from_before_the_restore_is_told_to_list_again
+      - cli/test_etcd.py::test_restore_goes_back_in_time_and_saves_the_current_data
   - text: An interrupted restore resumes.
     every_run:
-      - cli/test_etcd.py::test_interrupted_restore_resumes_and_recovers_every_key
       - cli/etcd_restore/test_resuming.py::test_restored_etcd_is_not_erased_again
+      - cli/etcd_restore/test_resuming.py::test_restore_that_has_not_started_etcd_uploads_the_snapshot_again
   - text: A rebuild erases nothing, even after a rejected attempt.
     every_run:
       - e2e/test_guarantees.py::test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased
@@ -919,7 +911,6 @@ Security:
       - pipelines/test_files.py::test_github_preview_runs_mains_code_and_never_for_a_fork
       - pipelines/test_files.py::test_gitlab_jobs_with_secrets_use_no_untrusted_output
       - pipelines/test_request_code.py::test_gitlab_preview_runs_only_the_code_of_the_default_branch
-    later:
       - pipelines/test_gitlab.py::test_jobs_with_secrets_run_only_for_trusted_events
   - text: On GitHub, only approved plans that still hold are applied.
     every_run:
@@ -1264,8 +1255,8 @@ The README's promises:
       - e2e/test_rotate_ca.py::test_killed_rotation_resumes_with_the_same_new_secrets
   - text: etcd restores
     every_run:
-      - cli/test_etcd.py::test_interrupted_restore_resumes_and_recovers_every_key
-      - cli/test_etcd_repairs.py::test_restore_goes_back_in_time_and_saves_the_current_data
+      - cli/etcd_restore/test_resuming.py::test_restore_that_has_not_started_etcd_uploads_the_snapshot_again
+      - cli/test_etcd.py::test_restore_goes_back_in_time_and_saves_the_current_data
     later:
       - e2e/test_repairs.py::test_only_control_plane_is_restored_to_an_empty_disk
   - text: for one cluster or many
@@ -1283,7 +1274,7 @@ The README's promises:
   - text: migrate a kubeadm cluster in place
     every_run:
       - components/rollout/test_migration_order.py::test_each_node_joins_before_the_node_it_replaces_is_removed
-      - lifecycle/kubeadm_removal/test_run.py::test_control_plane_leaves_etcd_only_after_power_off
+      - lifecycle/kubeadm_removal/test_precautions.py::test_control_plane_is_drained_and_off_before_it_leaves_etcd
     later:
       - e2e/test_kubeadm_migration.py::test_migration_survives_a_kill_and_a_blocked_drain
   - text: Changes can be rehearsed. `talos-stacks rehearse` deploys your last Git commit on simulated machines, and then applies your uncommitted changes. It writes a report such as this one

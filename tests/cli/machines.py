@@ -48,6 +48,7 @@ class Commands:
 
     lab: Lab
     folder: Path
+    names: tuple[str, ...] = ("cp1", "cp2", "cp3", "w1")
     cluster: dict[str, Any] = field(default_factory=dict)
     config: dict[str, str] = field(default_factory=dict, repr=False)
 
@@ -75,6 +76,7 @@ class Commands:
                     "installDisk": "/dev/disk/by-id/one",
                 }
                 for name, octet in {"cp1": 11, "cp2": 12, "cp3": 13, "w1": 21}.items()
+                if name in self.names
             ],
         }
         self.config["snapshotIdentity"] = IDENTITY

@@ -6,23 +6,32 @@ import pytest
 
 from talos_stacks.clients.talos import Client
 from talos_stacks.clients.talos.models import ClusterMember
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots import settings
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
-from tests.advice.reading import arguments_of, named_in
-from tests.cli.machines import IDENTITY, Commands, is_healthy, is_leaderless, member, succeed
+from talos_stacks.simulator.machine.etcd_client import EtcdError, to_base64
+from tests.cli.machines import IDENTITY, Commands, fail, member, raise_alarm, succeed
 from tests.compatibility.pins import assert_pinned_keys
-from tests.components.changes.support import warnings_for
 from tests.docs.outputs import assert_documented
-from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.lab import Lab
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+CONTROL_PLANES = ("cp1", "cp2", "cp3")
 
 
 @pytest.fixture
 def commands(cluster: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Commands:
     runner = Commands(cluster, tmp_path / "checkout")
     runner.patch_state(monkeypatch)
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
     return runner
+
+
+async def plaintext(path: Path) -> bytes:
+    with path.open("rb") as file:
+        snapshot = SnapshotFile(file, IDENTITY)
+        snapshot.check()
+        return b"".join([chunk async for chunk in snapshot.chunks()])
 
 
 async def test_snapshot_is_encrypted_and_saved_to_the_backup_location(commands: Commands) -> None:
@@ -33,9 +42,8 @@ async def test_snapshot_is_encrypted_and_saved_to_the_backup_location(commands: 
     assert result["where"] == f"backups/{saved.name}" and saved.name.startswith("demo-")
     assert b"nobody may read" not in saved.read_bytes()
     with saved.open("rb") as file:
-        encrypted = SnapshotFile(file, IDENTITY)
-        assert encrypted.check().sha256 == result["sha256"]
-        assert b"nobody may read" in b"".join([piece async for piece in encrypted.chunks()])
+        assert SnapshotFile(file, IDENTITY).check().sha256 == result["sha256"]
+    assert b"nobody may read" in await plaintext(saved)
 
 
 async def test_snapshot_in_a_pod_needs_a_location_that_lasts(commands, monkeypatch):
@@ -139,6 +147,7 @@ async def test_defragment_does_the_leader_last_and_disarms_on_request(commands: 
     await member(commands.lab, "cp1").call("/v3/maintenance/alarm", alarm)
     full = await commands.json("etcd", "status", code=2)
     assert [row["member"] for row in full["members"] if row["alarms"] == ["NOSPACE"]] == [leader["member"]]
+    assert_documented("etcd-full", (await commands.run("etcd", "status"))[1].replace(leader["member"], "cp1"))
     since = len(commands.lab.journal.events("etcd-defragmented"))
     code, out, err = await commands.run("etcd", "defragment")
     assert code == 0, err
@@ -152,32 +161,6 @@ async def test_defragment_does_the_leader_last_and_disarms_on_request(commands: 
     assert (await commands.json("etcd", "status"))["findings"] == []
 
 
-async def test_corrupt_member_is_not_defragmented(commands: Commands) -> None:
-    identity = int((await commands.json("etcd", "status"))["members"][0]["id"], 16)
-    alarm = {"memberID": str(identity), "alarm": "CORRUPT"}
-    await member(commands.lab, "cp1").call("/v3/maintenance/alarm", {"action": "ACTIVATE", **alarm})
-    since = len(commands.lab.journal.events("etcd-defragmented"))
-    code, _, err = await commands.run("etcd", "defragment", "--disarm")
-    await member(commands.lab, "cp1").call("/v3/maintenance/alarm", {"action": "DEACTIVATE", **alarm})
-    assert code == 1 and "has a CORRUPT alarm: its data is damaged" in err
-    assert len(commands.lab.journal.events("etcd-defragmented")) == since
-
-
-async def test_member_down_blocks_defragment_but_not_snapshot(commands: Commands) -> None:
-    commands.cluster["rollout"]["timeout"] = 8
-    await commands.lab.named("cp3").power_off()
-    result = await commands.json("etcd", "status", code=2)
-    assert [row["dbSize"] for row in result["members"] if row["member"] == "cp3"] == [None]
-    assert any(line.startswith("the state of cp3 is unknown") for line in result["findings"])
-    assert_documented("etcd-snapshot", await succeed(commands, "etcd", "snapshot"))
-    since = len(commands.lab.journal.events("etcd-defragmented"))
-    code, _, err = await commands.run("etcd", "defragment")
-    assert code == 1 and "cp3 is unknown" in err
-    assert len(commands.lab.journal.events("etcd-defragmented")) == since
-    await commands.lab.named("cp3").power_on()
-    await until(lambda: is_healthy(commands.lab, "cp3"), "cp3 is back")
-
-
 async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, monkeypatch: pytest.MonkeyPatch) -> None:
     secrets: dict[str, str] = {}
     monkeypatch.setattr("talos_stacks.engine.backend.secret_config", lambda _: secrets)
@@ -189,119 +172,51 @@ async def test_key_is_created_once_and_stored_as_a_secret(commands: Commands, mo
     assert await commands.run("etcd", "key") == (0, out, "")
 
 
-async def test_restore_rejects_healthy_quorum_wrong_file_and_wrong_key(
-    commands: Commands, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """No node may be reset."""
-    good = commands.folder / "good.db.age"
-    assert (await commands.run("etcd", "snapshot", "--out", str(good)))[0] == 0
-    wrong = commands.folder / "wrong"
-    key = commands.folder / "key"
-    key.write_text(settings.new_identity())
-    cut = commands.folder / "cut"
-    cut.write_bytes(good.read_bytes()[:-5000])
-    wrong.write_bytes(b"hello\n" * 1000)
-    since = len(commands.lab.journal.events("reset"))
-    for arguments, message in (
-        ((str(wrong),), "the data is not an etcd snapshot"),
-        ((str(cut),), "it is truncated or corrupt"),
-        ((str(commands.folder / "none"),), "cannot read"),
-        ((str(good), "--identity", str(key)), "is not encrypted to this stack's key"),
-        ((str(good),), "etcd still has a leader; nothing was changed"),
-        ((str(good), "--lost", "cp2", "--lost", "cp3"), "etcd still has a leader; nothing was changed"),
-        ((str(good), "--lost", "cp1", "--lost", "cp2", "--lost", "cp3"), "no control plane is left"),
-    ):
-        code, _, err = await commands.run("etcd", "restore", *arguments, "--yes")
-        assert code == 1 and message in err, (arguments, err)
-    await commands.lab.named("cp2").power_off()
-    commands.cluster["rollout"]["timeout"] = 20
-    code, _, err = await commands.run("etcd", "restore", str(good), "--yes")
-    assert code == 1 and "etcd still has a leader" in err
-    await commands.lab.named("cp3").power_off()
-    await until(lambda: is_leaderless(commands.lab, "cp1"), "cp1 has no leader")
-    code, _, err = await commands.run("etcd", "restore", str(good), "--yes")
-    assert code == 1 and "cannot prove that etcd has lost quorum" in err
-    assert "cp2: no connection" in err and "cp3: no connection" in err
-    assert len(commands.lab.journal.events("reset")) == since
-    await assert_status_reports_lost_quorum(commands)
-    cp1 = commands.lab.named("cp1")
-    await cp1.power_off()
-    await cp1.power_on()
+async def test_rejoin_repairs_the_corrupt_member_and_no_other(commands):
+    lab, old = commands.lab, commands.lab.named("cp2").member
+    await member(lab, "cp1").put("kept", b"yes")
+    await raise_alarm(lab, "CORRUPT", "cp2")
+    assert_documented("etcd-corrupt-member", (await commands.run("etcd", "status"))[1])
+    assert "runs no etcd" in await fail(commands, "etcd", "rejoin", "w1", "--yes")
+    assert "run `talos-stacks etcd rejoin cp2`" in await fail(commands, "etcd", "rejoin", "cp3", "--yes")
+    assert "repairs nothing" in await fail(commands, "etcd", "disarm")
+    output = await succeed(commands, "etcd", "rejoin", "cp2", "--yes")
+    assert "cleared the CORRUPT alarm" in output and "etcd snapshot from cp2" not in output
+    assert_documented("etcd-rejoin", output)
+    assert lab.named("cp2").member != old and await member(lab, "cp2").get("kept") == b"yes"
+    for event in ("node-cordoned", "reset", "node-uncordoned"):
+        assert [entry["machine"] for entry in lab.events(event)] == ["cp2"], event
+    assert lab.events("violation") == []
 
-    def is_etcd_running() -> bool:
-        session = commands.lab.named("cp1").session
-        return bool(session and session.etcd and session.etcd.state == "Running")
 
-    await until(is_etcd_running, "cp1 starts etcd without quorum")
-    await until(lambda: cp1.session.etcd.message == "context deadline exceeded", "its first health check fails")
-    result = await commands.json("etcd", "status", code=2)
-    assert result["findings"][0].startswith("quorum is lost: etcd on cp1 has no leader")
-    assert result["members"][0]["raftIndex"] is None, "a member that has never had a leader serves no status"
-    assert not any("is not a voting member" in finding for finding in result["findings"]), "no member list was read"
+async def test_restore_goes_back_in_time_and_saves_the_current_data(commands, default_snapshots):
+    """The snapshot has an alarm, lacks a worker's Node and has a removed one, and `backup.to` cannot be written."""
+    lab, snapshot = commands.lab, str(commands.folder / "old.db.age")
+    nodes = lab.named("cp1").session.kubeapi.nodes
+    await nodes.delete("w1")
+    await nodes.put("w0", {"metadata": {"name": "w0"}, "status": {}})
+    await raise_alarm(lab, "NOSPACE", "cp1")
+    await succeed(commands, "etcd", "snapshot", "--out", snapshot)
+    await succeed(commands, "etcd", "disarm")
+    await member(lab, "cp1").put("late", b"written after the snapshot")
+    commands.cluster["backup"]["to"] = "Pulumi.yaml/snapshots"
+    seen = (await member(lab, "cp1").header())["revision"]
+    restore = ("etcd", "restore", snapshot, "--discard-current")
+    assert "WARNING: etcd has a leader" in await fail(commands, *restore)
     for name in ("cp2", "cp3"):
-        await commands.lab.named(name).power_on()
-        await until(lambda: is_healthy(commands.lab, name), f"{name} is back")  # noqa: B023
-
-
-async def assert_status_reports_lost_quorum(commands):
-    """cp2 and cp3 are off."""
-    advice = "quorum is lost: etcd on cp1 has no leader; bring back etcd on cp2, cp3; "
-    result = await commands.json("etcd", "status", code=2)
-    assert [(row["member"], row["role"], bool(row["raftIndex"])) for row in result["members"]] == [
-        ("cp1", "voter", True),
-        ("cp2", None, False),
-        ("cp3", None, False),
-    ]
-    assert (
-        result["findings"][0].startswith(advice) and "restore SNAPSHOT --lost cp2 --lost cp3" in result["findings"][0]
-    )
-    code, out, _ = await commands.run("status", "--talosconfig", str(await commands.write_talosconfig()))
-    assert code == 2 and "; etcd has lost quorum;" in out and f"etcd: {advice}" in out
-    assert_documented("status-lost-quorum", out)
-
-
-async def test_interrupted_restore_resumes_and_recovers_every_key(
-    commands: Commands, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.LEADERLESS_SECONDS", 2.0)
-    for number in range(100):
-        await member(commands.lab, "cp1").put(f"canary/{number}", str(number).encode())
-    good = commands.folder / "good.db.age"
-    assert (await commands.run("etcd", "snapshot", "--out", str(good)))[0] == 0
-    await member(commands.lab, "cp1").put("canary/late", b"lost")
+        lab.faults.set(name, "refuse")
+    error = await fail(commands, *restore, "--yes", "--lost=cp2", "--lost=cp3")
     for name in ("cp2", "cp3"):
-        await commands.lab.named(name).power_off()
-    await until(lambda: is_leaderless(commands.lab, "cp1"), "cp1 has no leader")
-    await commands.lab.named("cp2").power_on()
-    commands.lab.faults.set("cp2", "etcd-lost")
-
-    code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3")
-    assert code == 1 and "all of these nodes will lose their etcd data" in err and "confirm it with --yes" in err
-    assert "all of /var (the EPHEMERAL partition) is erased on cp1" in err and "run workloads" not in err
-    assert_documented("etcd-restore-question", err)
-
-    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("talos_stacks.engine.cluster.restore_checks.RestoreCheckpoint.write", interrupt)
-        await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
-    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("talos_stacks.lifecycle.snapshots.restore.wait_for_control_planes", interrupt)
-        await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
-    commands.lab.faults.clear("cp2")
-    (advice,) = warnings_for(lambda cluster: cluster.update(bootstrap={"recoverFrom": str(good)}))
-    option = named_in(advice, r"add `(\S+) NAME` for each one that is dead")
-    code, out, err = await commands.run(*arguments_of(advice, "etcd restore"), option, "cp3", "--yes")
-    assert code == 0, err
-    assert "must never come back with its old data; rebuild it with `talos-stacks replace cp3 --stack" in out
-    assert_documented("etcd-restore-done", out)
-    result = await member(commands.lab, "cp1").range("canary/")
-    assert result == {f"canary/{number}": str(number).encode() for number in range(100)}
-    assert sorted(item.name for item in await member(commands.lab, "cp2").members()) == ["cp1", "cp2"]
-    assert len(commands.lab.journal.events("etcd-restored")) == 1
-    assert list((commands.folder / "backups").glob("demo-before-restore-*")), "the database is copied without quorum"
-    assert not list((commands.folder / "state/talos-stacks").glob("restore-*"))
-    code, _, err = await commands.run("etcd", "restore", str(good), "--lost", "cp3", "--yes")
-    assert code == 1 and "etcd still has a leader" in err
-
-
-def interrupt(*_: object, **__: object) -> None:
-    raise KeyboardInterrupt
+        lab.faults.clear(name)
+    assert "etcd has its leader through a node in --lost" in error
+    output = await succeed(commands, *restore, "--yes")
+    assert "cleared the NOSPACE alarm" in output and "has a Node again" in output
+    assert output.count("kubectl delete node") == 1 and "kubectl delete node w0" in output
+    assert await lab.named("cp1").session.kubeapi.nodes.one("w1")
+    assert [await member(lab, name).get("late") for name in CONTROL_PLANES] == [None] * 3
+    for name in CONTROL_PLANES:  # A client that resumes at a discarded revision must list again.
+        with pytest.raises(EtcdError, match="has been compacted"):
+            await member(lab, name).call("/v3/kv/range", {"key": to_base64("late"), "revision": int(seen) + 10**6})
+    await member(lab, "cp1").put("writable", b"again")
+    (saved,) = (commands.folder / "backups").rglob("demo-before-restore-*")
+    assert b"written after the snapshot" in await plaintext(saved)

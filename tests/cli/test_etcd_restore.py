@@ -1,35 +1,29 @@
-"""What `etcd restore` proves before it erases anything, with real etcd."""
+"""What `etcd restore` reads from the database of a real etcd, and what it writes there."""
 
-import asyncio
 import io
 import subprocess
 from pathlib import Path
-from unittest.mock import Mock
 
 import pytest
 import pytest_asyncio
 
-from talos_stacks.cli.commands.etcd import restore
-from talos_stacks.core.errors import PulumiError
-from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.lifecycle.snapshots import bolt
-from talos_stacks.lifecycle.snapshots.content import Member, fingerprints, format_cas
+from talos_stacks.lifecycle.snapshots.content import Member, fingerprints
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.revision import with_new_revision
 from talos_stacks.lifecycle.snapshots.storage import SnapshotError
-from tests.cli.machines import IDENTITY, Commands, is_healthy, member
-from tests.simulator.machine.lab import etcd, running, until
+from tests.cli.machines import IDENTITY, Commands, member
+from tests.simulator.machine.lab import cluster_of
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
-LOST = ("--lost=cp2", "--lost=cp3")
+NODES = ("cp1", "cp2")
+cluster = cluster_of(*NODES)
 
 
 @pytest.fixture
 def commands(cluster, tmp_path, monkeypatch):
-    runner = Commands(cluster, tmp_path / "checkout")
+    runner = Commands(cluster, tmp_path / "checkout", NODES)
     runner.patch_state(monkeypatch)
-    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: f"file://{tmp_path}")
-    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.restore.LEADERLESS_SECONDS", 0.0)
     return runner
 
 
@@ -39,26 +33,6 @@ async def own(commands):
     path = str(commands.folder / "own.db.age")
     assert (await commands.run("etcd", "snapshot", "--out", path))[0] == 0
     return path
-
-
-async def snapshot_of_another_cluster(folder: Path, secrets=None) -> str:
-    """Return a plaintext snapshot, as talosctl writes it, of a cluster whose only node is called cp1 too."""
-    folder.mkdir()
-    async for lab in running(folder, etcd()):
-        lab.secrets = secrets or lab.secrets
-        machine = await lab.in_maintenance("cp1", 11)
-        await lab.apply(machine, lab.configuration("cp1"))
-        await lab.bootstrap(machine)
-        await until(lambda: lab.events("kubelet-joined"), "the Node")  # noqa: B023
-        await member(lab, "cp1").put("owner", b"the other cluster")
-        (folder / "other.db").write_bytes(await member(lab, "cp1").snapshot())
-    return str(folder / "other.db")
-
-
-async def rejected(commands, *arguments):
-    code, out, err = await commands.run("etcd", "restore", *arguments)
-    assert code == 1 and not commands.lab.events("reset"), out + err
-    return err
 
 
 async def with_raised_revision(data, report=pytest.fail):
@@ -78,8 +52,7 @@ def cas_of(secrets):
 async def test_origin_is_read_from_a_snapshot_and_from_a_copied_database(commands, own):
     lab, copy = commands.lab, commands.folder / "copy.db"
     copy.write_bytes((lab.named("cp1").directory / "etcd/member/snap/db").read_bytes())
-    names = ("cp1", "cp2", "cp3")
-    members = tuple(Member(name, (lab.named(name).hardware.address,), lab.named(name).member) for name in names)
+    members = tuple(Member(name, (lab.named(name).hardware.address,), lab.named(name).member) for name in NODES)
     for path in (Path(own), copy):
         with path.open("rb") as file:
             snapshot = SnapshotFile(file, IDENTITY)
@@ -131,53 +104,8 @@ async def test_database_with_one_damaged_meta_page_is_restored_from_the_other(cl
     assert "one meta page" in warnings[0]
 
 
-async def test_snapshot_of_another_cluster_is_rejected_with_and_without_the_state(commands, tmp_path, monkeypatch):
-    monkeypatch.setattr("talos_stacks.engine.stack_state.read_if_available", lambda _: None)
-    other = await snapshot_of_another_cluster(tmp_path / "other")
-    talosconfig = str(await commands.write_talosconfig("os:admin"))
-    for credentials in ((), ("--talosconfig", talosconfig)):
-        error = await rejected(commands, other, "--discard-current", "--yes", *credentials)
-        assert "does not prove that it belongs to the cluster demo" in error and "add --from-other-cluster" in error
-        assert f"but the cluster's are {format_cas(cas_of(commands.lab.secrets))};" in error
-
-
-@pytest.mark.parametrize("options", [(), ("--discard-current",)])
-async def test_members_that_return_during_the_question_stop_the_restore(commands, own, monkeypatch, options):
-    lab, loop = commands.lab, asyncio.get_running_loop()
-
-    async def bring_back():
-        for name in ("cp2", "cp3"):
-            await lab.named(name).power_on()
-        for name in ("cp1", "cp2", "cp3"):
-            await until(lambda: is_healthy(lab, name), f"{name} is back")  # noqa: B023
-
-    async def is_leaderless():
-        return not int((await member(lab, "cp1").status()).get("leader", 0))
-
-    for name in ("cp2", "cp3"):
-        await lab.named(name).power_off()
-    await until(is_leaderless, "cp1 has no leader")
-    monkeypatch.setattr(restore, "confirm", lambda *_: asyncio.run_coroutine_threadsafe(bring_back(), loop).result())
-    # The lock of a failed update does not delay the repair.
-    monkeypatch.setattr("talos_stacks.engine.cluster.outages.require_unlocked", Mock(side_effect=PulumiError("locked")))
-    error = await rejected(commands, own, *LOST, *options)
-    assert "continuing without the stack's lock" in error
-    assert ("cp2, cp3 still responds" if options else "etcd still has a leader") in error
-
-
-async def test_snapshot_of_a_copy_with_the_same_secrets_needs_the_option(commands, tmp_path):
-    lab = commands.lab
-    other = await snapshot_of_another_cluster(tmp_path / "other", lab.secrets)
-    error = await rejected(commands, other, "--discard-current", "--yes")
-    assert f"but the cluster's are cp1 ({lab.network}.11), cp2" in error and "CAs" not in error
-    question = await rejected(commands, other, "--discard-current", "--from-other-cluster")
-    assert f"WARNING: {other} does not prove" in question and "confirm it with --yes" in question
-
-
-@pytest.mark.exhaustive
-async def test_snapshot_of_a_copy_is_restored_on_purpose(commands, tmp_path):
-    lab = commands.lab
-    other = await snapshot_of_another_cluster(tmp_path / "other", lab.secrets)
-    code, _, err = await commands.run("etcd", "restore", other, "--discard-current", "--yes", "--from-other-cluster")
-    assert code == 0, err
-    assert await member(lab, "cp3").get("owner") == b"the other cluster"
+async def test_lab_takes_a_snapshot_of_a_large_database(cluster):
+    """etcd sends it as JSON, which is larger than any request that the lab accepts."""
+    for _ in range(60):
+        await member(cluster, "cp1").put("filling", bytes(1_000_000))
+    assert len(await member(cluster, "cp1").snapshot()) > 55_000_000

@@ -19,7 +19,7 @@ from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 from tests.advice.following import own_command
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 URN = f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}"
 CLUSTER = {"urn": f"{URN}::copy", "type": tokens.CLUSTER}
 SECRETS = {"urn": f"{URN}${tokens.SECRETS}::machine-secrets", "type": tokens.SECRETS, "parent": CLUSTER["urn"]}

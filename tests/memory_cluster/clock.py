@@ -25,7 +25,7 @@ class VirtualClock:
         self._events = []
         self._order = itertools.count()
         self._threads = set()
-        self._jobs = set()
+        self._jobs = {}
 
     @property
     def stands_still(self):
@@ -51,12 +51,12 @@ class VirtualClock:
 
     @contextlib.contextmanager
     def installed(self, monkeypatch):
-        """Replace ``time.monotonic`` and ``time.time``. Time stands still while a job of ``asyncio.to_thread`` runs."""
+        """Replace ``time.monotonic`` and ``time.time``. A thread's time stands still while its jobs run."""
         real_select = selectors.DefaultSelector.select
         real_run_in_executor = asyncio.BaseEventLoop.run_in_executor
 
         def select(selector, timeout=None):
-            if not timeout or self._jobs or not self._is_active():
+            if not timeout or threading.current_thread() in [*self._jobs.values()] or not self._is_active():
                 return real_select(selector, timeout)
             events = real_select(selector, 0)
             if not events:
@@ -66,8 +66,8 @@ class VirtualClock:
         def run_in_executor(loop, *arguments):
             job = real_run_in_executor(loop, *arguments)
             if self._is_active():
-                self._jobs.add(job)
-                job.add_done_callback(self._jobs.discard)
+                self._jobs[job] = threading.current_thread()
+                job.add_done_callback(self._jobs.pop)
             return job
 
         async def shutdown_executor(loop, timeout=None):

@@ -12,6 +12,8 @@ from tools.talos_diff.__main__ import main
 from tools.talos_diff.copied import COPIED
 from tools.talos_diff.usage import Usage
 
+pytestmark = pytest.mark.slow
+
 ROOT = Path(__file__).parents[2]
 MACHINED = "internal/app/machined/"
 KETTLE = "pkg/machinery/config/types/kitchen/kettle.go"

@@ -10,6 +10,8 @@ from pulumi.provider.experimental.property_value import PropertyValue
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import OperationError
 from talos_stacks.engine import invocation
+from talos_stacks.engine.destroy.plain import check_destroy
+from talos_stacks.engine.plugin import server
 from talos_stacks.engine.plugin.resources import RESOURCES
 from talos_stacks.engine.plugin.resources.nodes import MembershipResource
 from talos_stacks.engine.plugin.server import Plugin
@@ -46,6 +48,7 @@ class BareMetalStack:
         command = invocation.Invocation(["destroy", "--stack", "lab"], None, pid=os.getpid())
         monkeypatch.setattr(invocation, "_invocations_of", lambda _: [command])
         monkeypatch.setattr(psutil.Process, "environ", lambda _: {})
+        monkeypatch.setattr(server, "check_destroy", self._check_in_virtual_time)
         monkeypatch.setitem(RESOURCES, tokens.MEMBERSHIP, MembershipResource())
         pulumi.config["talos-stacks:cluster"] = {"objectValue": small_cluster("bare-metal")}
         pulumi.steps["destroy"] = lambda launch: self._run_pulumi(launch.environment)
@@ -89,6 +92,10 @@ class BareMetalStack:
         code, _, err = self._run(*DESTROY, "--yes")
         self.output += " ".join(err.split())
         return code == 0
+
+    def _check_in_virtual_time(self, *arguments):
+        self._memory.clock.include_thread()
+        return check_destroy(*arguments)
 
     def _run_pulumi(self, environment):
         with patch.dict(os.environ, environment, clear=True):

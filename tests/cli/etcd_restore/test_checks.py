@@ -120,6 +120,7 @@ def test_snapshot_of_another_cluster_erases_nothing(project, other):
     project.write_snapshot(**{other: foreign[other]})
     assert "--from-other-cluster" in project.rejection(*FORCED)
     assert f"WARNING: {SNAPSHOT}" in project.question("--discard-current", "--from-other-cluster")
+    project.restore("--discard-current", "--from-other-cluster")
 
 
 def test_without_the_state_the_cas_come_from_a_configured_control_plane(project, memory, monkeypatch):

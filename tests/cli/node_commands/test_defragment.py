@@ -3,6 +3,7 @@
 import json
 import os
 
+from tests.cli.destroy.support import write_stack
 from tests.engine.lock_holders import lock_of
 
 
@@ -40,3 +41,21 @@ def test_alarm_of_damage_during_the_command_is_not_cleared(run, memory):
     memory.after("EtcdDefragment cp1", lambda: raise_alarm(memory, "CORRUPT"))
     code, _, err = run("etcd", "defragment", "--disarm")
     assert (code, memory.requests("EtcdAlarmDisarm")) == (1, []) and "CORRUPT" in err
+
+
+def test_dead_member_stops_the_command_unless_etcd_is_full(run, memory):
+    memory["cp3"].power_off()
+    code, _, err = run("etcd", "defragment")
+    assert (code, memory.changes) == (1, []) and "cp3 is unknown" in err
+    raise_alarm(memory, "NOSPACE")
+    code, _, err = run("etcd", "defragment", "--disarm")
+    assert (code, memory.etcd.alarms) == (0, []) and "skipped, because its member is not up" in err
+    assert memory.changes[:-1] == ["EtcdDefragment cp2", "EtcdDefragment cp1"]
+
+
+def test_retiring_node_is_defragmented_while_it_is_a_member(run, memory, settings):
+    settings["nodes"][2]["retire"] = True
+    write_stack(settings | {"rollout": {"acceptQuorumLoss": True}})
+    raise_alarm(memory, "NOSPACE")
+    code, _, err = run("etcd", "defragment", "--disarm", "--talosconfig", "talosconfig")
+    assert (code, len(memory.requests("EtcdDefragment"))) == (0, 3), err

@@ -50,3 +50,28 @@ def test_replicas_on_a_user_volume_are_not_reported_as_lost(run, memory):
     code, _, err = run("etcd", "rejoin", "cp3", "--yes")
     assert code == 0 and "the data in /var/mnt/longhorn is kept" in err
     assert "Longhorn" not in err
+
+
+def test_member_without_data_rejoins_while_kubernetes_is_down(run, memory):
+    for node in memory.control_planes:
+        memory[node.name].is_api_ready = False
+    memory["cp3"].member = None
+    memory["cp3"].stop_etcd()
+    code, _, err = run("etcd", "rejoin", "cp3", "--yes")
+    assert code == 1 and "no API server is ready" in err
+    assert memory["cp3"].member in memory.etcd.members and memory.etcd.names == ["cp1", "cp2", "cp3"]
+
+
+def test_no_member_rejoins_if_the_whole_cluster_is_corrupt(run, memory):
+    memory.etcd.alarms.append((0, "CORRUPT"))
+    advice = "etcd has a CORRUPT alarm: its data is damaged; run `talos-stacks etcd restore SNAPSHOT"
+    code, _, err = run("etcd", "rejoin", "cp2", "--yes")
+    assert (code, memory.changes) == (1, []) and advice in err and advice in run("etcd", "status")[1]
+
+
+@pytest.mark.parametrize("command", ["reset", "etcd rejoin"])
+def test_member_is_not_erased_if_the_snapshot_cannot_be_stored(run, memory, settings, command):
+    recipients = [keys.recipient_of(keys.new_identity())]
+    write_stack(settings | {"backup": {"recipients": recipients, "to": "Pulumi.yaml/snapshots"}})
+    code, _, err = run(*command.split(), "cp2", "--yes")
+    assert (code, memory.changes) == (1, []) and "Pulumi.yaml/snapshots" in err

@@ -102,3 +102,12 @@ def test_port_forward_of_a_reset_node_is_closed_or_else_named(run, memory, setti
     code, _, err = run("reset", "w1", "--yes", *flags)
     assert (code, [*closed]) == (0, [memory["w1"].address] * is_closed), err
     assert ("recover --stack lab" in err) is not is_closed
+
+
+@pytest.mark.parametrize("is_corrupt", [False, True])
+def test_control_plane_leaves_etcd_after_a_snapshot(run, memory, is_corrupt):
+    memory.etcd.alarms += [(memory["cp3"].member.id, "CORRUPT")] * is_corrupt
+    code, out, err = run("reset", "cp3", "--yes")
+    assert (code, memory.etcd.names, memory.etcd.alarms) == (0, ["cp1", "cp2"], []), err
+    assert err.index("etcd snapshot from") < err.index("next: ")
+    assert "cp3 was reset; run `talos-stacks up --refresh --stack lab` to configure it again" in out

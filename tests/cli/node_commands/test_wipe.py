@@ -6,6 +6,7 @@ import time
 import pytest
 
 from talos_stacks.lifecycle.node.annotations import COMMAND, CORDON
+from tests.cli.destroy.support import write_stack
 from tests.cli.updates import Keyboard
 from tests.lifecycle.node.data_disks import contents, swap_names, with_second_disk
 from tests.memory_cluster.errors import HttpError
@@ -62,3 +63,16 @@ def test_repetition_of_a_run_that_recorded_no_disks_shows_all_and_wipes_none(run
     memory.clear_hooks()
     code, out, err = run(*WIPE, "--yes")
     assert (code, memory.requests("Reset")) == (0, []) and "DATA" in err and "KEEP" in err and "serial" in out
+
+
+class TestTwoControlPlanes:
+    @pytest.fixture
+    def memory(self, empty_memory):
+        return empty_memory.populate(2, 1)
+
+    def test_wipe_needs_accept_quorum_loss(self, run, memory, settings):
+        code, _, err = run("wipe", "cp2", "/dev/sdb", "--yes")
+        assert (code, memory.requests("cordon")) == (1, []) and "set rollout.acceptQuorumLoss" in err
+        write_stack(settings | {"rollout": {"acceptQuorumLoss": True}})
+        code, out, err = run("wipe", "cp2", "/dev/sdb", "--yes")
+        assert code == 0 and "cp2: wiped /dev/sdb; the node is schedulable again" in out, err

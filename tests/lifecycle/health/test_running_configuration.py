@@ -17,10 +17,11 @@ from talos_stacks.simulator.machine import settings
 from talos_stacks.simulator.machine.mini_apiserver import server as kubeapi
 from tests.clients.talos.polls import WAIT_OPTIONS, Node
 from tests.documents import document
-from tests.simulator.machine.lab import until
+from tests.simulator.machine.lab import cluster_of, until
 from tests.simulator.machine.support import SYSCTL
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module"), pytest.mark.usefixtures("no_violation")]
+cluster = cluster_of("cp1", "cp2", "w1")
 API_SERVER_FLAG = document("KubeAPIServerConfig", extraArgs={"event-ttl": "2h"})
 BAD_API_SERVER_FLAG = document("KubeAPIServerConfig", extraArgs={"event-ttl": "2days"})
 
@@ -186,7 +187,7 @@ async def test_a_stepped_clock_does_not_make_an_old_change_pending(node, age, pe
 
 async def test_vip_stays_with_a_failed_api_server_unless_it_is_handed_off(cluster):
     def holder():
-        return next((name for name in ("cp1", "cp2", "cp3") if cluster.named(name).session.vips[0].held), None)
+        return next((name for name in ("cp1", "cp2") if cluster.named(name).session.vips[0].held), None)
 
     node = Node(cluster, await until(holder, "a holder of the VIP"))
     await node.apply(BAD_API_SERVER_FLAG)
@@ -194,7 +195,7 @@ async def test_vip_stays_with_a_failed_api_server_unless_it_is_handed_off(cluste
         await node.passes_gate()
     assert holder() == node.machine.name
     async with WAIT_OPTIONS.client_pool(cluster.credentials()) as client_pool:
-        peers = [Node(cluster, name).machine for name in ("cp1", "cp2", "cp3") if name != node.machine.name]
+        peers = [Node(cluster, name).machine for name in ("cp1", "cp2") if name != node.machine.name]
         await vip.hand_off(client_pool, node.machine, WAIT_OPTIONS, peers)
         assert holder() in {peer.name for peer in peers}
     await revert(node)

@@ -1,29 +1,30 @@
 """The health checks around the disruptions of a node, with simulated storage on all four nodes."""
 
+import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
 
 import pytest
 import pytest_asyncio
 
+from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.node import kubernetes_node
-from talos_stacks.lifecycle.node.config_change import stage_and_reboot, uncordon_node
+from talos_stacks.lifecycle.node.kubernetes_node import any_api
+from talos_stacks.lifecycle.node.losses import describe_erased_disks
 from talos_stacks.lifecycle.node.node_gates import NodeGates
-from talos_stacks.lifecycle.node_removal import run
+from talos_stacks.lifecycle.node.rejoin import rejoin
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.lifecycle.workload.spec import SKIP, Check, HealthChecks, WorkloadCheck
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
-from tests.lifecycle.node.support import changed
+from tests.lifecycle.node.longhorn_commands import patches_in
 from tests.lifecycle.node_removal.support import Removal
 from tests.lifecycle.talos_upgrade.support import TalosUpgrade
-from tests.simulator.machine.lab import Lab, bring_up, etcd, has_booted, running, until
+from tests.simulator.machine.lab import Lab, bring_up, etcd, running, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 ALL = HealthChecks(tuple(map(Check, STORAGE_SYSTEMS)), 60, has_schedulable_control_planes=True)
-FAILING = HealthChecks((Check(api_version="example.net/v1", kind="Missing", expr="true"),), 60)
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -65,64 +66,32 @@ async def test_workload_check_waits_for_the_simulated_database(lab: Lab) -> None
     assert is_rebuilt(lab)
 
 
-async def test_next_update_waits_for_the_rebuild_that_an_interrupted_one_caused(lab: Lab) -> None:
-    await TalosUpgrade(lab, "w1", health_checks=ALL).interrupt_at("node-uncordoned")
-    assert not is_rebuilt(lab)
-    second = TalosUpgrade(lab, "cp2", health_checks=ALL)
-    await second.interrupt_at("node-cordoned")
-    assert is_rebuilt(lab)
-    await second.run()
-    assert await second.leftovers() == []
-    assert second.count("node-uncordoned") == 2  # The drain that was interrupted is checked again.
-    assert all(entry["replicas"] - entry["healthy"] < 2 for entry in lab.events("redundancy"))
-
-
-async def test_control_plane_without_workload_is_not_checked(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(lab.simulation.storage, "layout", StorageLayout)
-    upgrade = TalosUpgrade(lab, "cp3", health_checks=FAILING)
-    await upgrade.run()
-    assert upgrade.machine.version == upgrade.version
-    await until(lambda: is_rebuilt(lab), "the rebuild")
-
-
-async def test_variable_skips_the_checks_and_volumes_detach_before_the_reboot(
-    lab: Lab, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    upgrade, attached = TalosUpgrade(lab, "w1", health_checks=FAILING), [[], ["pvc-1"]]
-
-    async def volumes_to_detach(*_: object) -> list[str]:
-        assert not upgrade.count("reboot")
-        return attached.pop()
-
-    monkeypatch.setenv(SKIP, "1")
-    monkeypatch.setattr(kubernetes_node, "volumes_to_detach", volumes_to_detach)
-    await stage_and_reboot(upgrade.release, changed(upgrade, "skipped"), lab.credentials(), upgrade.messages.append)
-    await uncordon_node(upgrade.release, lab.credentials(), WaitOptions())
-    assert not attached and any("waiting for its CSI volumes to detach" in line for line in upgrade.messages)
-    assert any(f"because {SKIP} is set" in line for line in upgrade.messages)
-    await until(lambda: has_booted(upgrade.machine), "the boot")
-
-
-async def test_node_with_the_only_replica_of_a_detached_volume_is_not_erased(lab: Lab, monkeypatch) -> None:
-    removal, rejected = Removal(lab, "w1"), "was not erased, because it has the last replica"
+async def test_node_with_the_only_replica_of_a_detached_volume_is_not_erased(lab: Lab) -> None:
+    removal = Removal(lab, "w1")
     lab.faults.set("w1", "detached-replica")
-    with pytest.raises(OperationError, match=rejected):
+    with pytest.raises(OperationError, match="was not erased, because it has the last replica"):
         await removal.run()
-    monkeypatch.setattr(run, "dead_after", lambda _: 0)
-    await removal.machine.power_off()
-    with pytest.raises(OperationError, match=rejected):
-        await removal.run()
-    assert await removal.has_node() and not removal.events("reset")
     lab.faults.clear("w1")
-    await removal.machine.power_on()
-    await until(lambda: has_booted(removal.machine), "the boot")
+    assert await removal.has_node() and not removal.events("reset")
 
 
-async def test_node_that_is_down_may_be_removed(lab: Lab) -> None:
-    removal = Removal(lab, "w1", health_checks=FAILING)
-    assert removal.machine.session
-    await until(lambda: removal.machine.session.kubelet.joined, "the kubelet to join")
-    removal.machine.session.kubelet.kill()
-    await removal.run()
-    assert any("its Node is not ready" in line for line in removal.messages)
-    assert not await removal.has_node() and lab.events("violation") == []
+async def test_rejoin_finishes_once_the_printed_commands_have_run(lab: Lab) -> None:
+    storage = lab.simulation.storage
+    await until(lambda: len(storage.nodes) == 4 and is_rebuilt(lab), "all nodes")
+    storage.longhorn_disks["w1"].spec = None  # so that there is no spare node
+    node = TalosUpgrade(lab, "cp3", health_checks=replace(ALL, checks=(Check("longhorn"),)), drain_timeout=30.0)
+    servers, credentials = node.release.control_planes, lab.credentials()
+    command = asyncio.create_task(rejoin(node.release, credentials, node.messages.append))
+    waiting = "waiting for you to add the erased disk of cp3"
+    await until(lambda: command.done() or waiting in "".join(node.messages), "the wait for the disk")
+    assert not command.done(), command.result()
+    ((_, fix),) = await describe_erased_disks(servers, credentials)
+    patches = patches_in("\n".join(node.messages))
+    assert patches == patches_in(fix)
+    async with any_api(servers, credentials) as client:
+        with pytest.raises(KubernetesError, match="disable the disk"):
+            await client.merge(*patches[1])
+        for path, body in patches:
+            await client.merge(path, body)
+    await command
+    assert await describe_erased_disks(servers, credentials) == [] and lab.events("violation") == []

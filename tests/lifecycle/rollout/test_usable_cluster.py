@@ -1,31 +1,24 @@
 """A new cluster passes its last gate only if it can run pods, as far as the stack installs what that takes."""
 
-import uuid
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 import yaml
 
 from talos_stacks.clients.kubernetes import pods
 from talos_stacks.clients.kubernetes.addons import NodeAddons
-from talos_stacks.clients.talos import NotReady
-from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.node.kubernetes_node import any_api
-from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED
+from talos_stacks.clients.talos import Client, NotReady
 from talos_stacks.lifecycle.rollout.usable_cluster import wait_until_usable, warn_unless_usable
 from talos_stacks.lifecycle.workload.spec import SKIP
 from tests.checkout import ROOT
 from tests.components.rollout.support import lab_topology
 from tests.documents import document
-from tests.simulator.machine.lab import etcd, running, until
-from tests.simulator.machine.patches import NO_CNI
-
-pytestmark = [pytest.mark.slow, pytest.mark.xdist_group("kubernetes")]
 
 SCALEWAY = ROOT / "patches/manifests/scaleway"
 CONTROLLER = yaml.safe_load((SCALEWAY / "controller.yaml").read_text())
-CLOUD = "cluster: {externalCloudProvider: {enabled: true}}"
-OCTETS = {"cp1": 11, "w1": 21}
+VIP = "192.0.2.200"
 
 
 def workload(image, kind="DaemonSet", **spec):
@@ -93,118 +86,96 @@ def test_pod_is_described_by_its_state(status, expected):
     assert pods.describe(pod) == f"pod a/b {expected}"
 
 
-class Cluster:
-    def __init__(self, lab):
-        self.lab = lab
-        self.lines = []
-
-    async def start(self, *patches, worker=(), **hardware):
-        for name, octet in OCTETS.items():
-            await self.lab.in_maintenance(name, octet, **hardware)
-        await self.configure("cp1", *patches)
-        await self.configure("w1", *worker)
-        await self.lab.bootstrap(self.lab.named("cp1"))
-        await until(lambda: self.lab.events("kubelet-joined", "cp1"), "the control plane's Node")
-
-    async def configure(self, name, *patches):
-        role = "worker" if name == "w1" else "controlplane"
-        await self.lab.apply(self.lab.named(name), self.lab.configuration(name, role, *patches))
-
-    async def install(self, *objects):
-        manifests = [
-            document("KubeInlineManifestConfig", name=f"m{index}", manifest=yaml.dump(item))
-            for index, item in enumerate(objects)
-        ]
-        await self.configure("cp1", NO_CNI, CLOUD, *manifests)
-        session = self.lab.named("cp1").session
-        await until(lambda: len(session.extra_manifests.loaded) == len(objects), "the manifests to be loaded")
-
-    async def gate(self, timeout=60, vip=None, run=wait_until_usable, **stack):
-        network = self.lab.network
-        roles = {"cp1": "controlplane", "w1": "worker"}
-        nodes = [
-            {"name": name, "role": roles[name], "address": f"{network}.{octet}", "installDisk": {"serial": "S"}}
-            for name, octet in OCTETS.items()
-        ]
-        settings = {"nodes": f"{network}.0/24", "interface": "e", **({"vip": vip} if vip else {})}
-        topology = lab_topology(nodes=nodes, network=settings, **stack)
-        self.lines.clear()
-        options = WaitOptions(timeout=timeout, report=self.lines.append)
-        await run(topology, self.lab.credentials(), options)
-
-    async def fails_with(self, text, **stack):
-        """Return the gate's error, once that has the text."""
-
-        async def error():
-            with pytest.raises(NotReady) as raised:
-                await self.gate(timeout=1, **stack)
-            return str(raised.value) if text in str(raised.value) else None
-
-        return await until(error, text)
-
-    def has_warned(self, text):
-        return any(text in line for line in self.lines)
+@pytest.fixture
+def memory(empty_memory):
+    empty_memory.populate(control_planes=1, workers=1).kubernetes.pods.clear()
+    return empty_memory
 
 
 @pytest.fixture
-async def cluster(tmp_path):
-    async for lab in running(tmp_path, etcd()):
-        yield Cluster(lab)
+def manifests(monkeypatch):
+    """The objects in the manifests of Talos."""
+    objects = []
+    monkeypatch.setattr(Client, "manifests", AsyncMock(return_value={"99-own": objects}))
+    return objects
 
 
-async def test_every_node_must_register_and_the_endpoint_must_answer(cluster, monkeypatch):
-    await cluster.start(worker=['cluster: {token: "abcdef.0123456789abcdef"}'])
-    assert "logs kubelet" in await cluster.fails_with("no Node is registered for w1")
-    await cluster.gate(run=warn_unless_usable)
-    assert cluster.has_warned("no Node is registered for w1")
+async def gate(memory, run=wait_until_usable, vip=None, **stack):
+    """Pass the gate, and return its warnings."""
+    nodes = [
+        {"name": name, "role": machine.role, "address": machine.address, "installDisk": {"serial": "S"}}
+        for name, machine in memory.machines.items()
+    ]
+    network = {"nodes": "192.0.2.0/24", "interface": "e", **({"vip": vip} if vip else {})}
+    memory.lines.clear()
+    await run(lab_topology(nodes=nodes, network=network, **stack), memory.credentials, memory.wait_options())
+    return "\n".join(memory.warnings)
+
+
+async def failure(memory, **options):
+    with pytest.raises(NotReady) as raised:
+        await gate(memory, **options)
+    return str(raised.value)
+
+
+def taint(memory, name):
+    memory.kubernetes.patch_node(name, {"spec": {"taints": [{"key": UNINITIALIZED, "effect": "NoSchedule"}]}})
+
+
+def add_failing_pod(memory, name, node, manifest):
+    pod = memory.kubernetes.add_pod(name, node, namespace="kube-system")
+    pod["spec"] |= manifest["spec"]["template"]["spec"]
+    pod["status"]["containerStatuses"] = container(waiting={"reason": "CrashLoopBackOff"})
+
+
+async def test_every_node_must_register_and_the_endpoint_must_answer(memory, monkeypatch):
+    del memory.kubernetes.nodes["w1"]
+    error = await failure(memory)
+    assert "no Node is registered for w1" in error and "logs kubelet" in error
+    assert "no Node is registered for w1" in await gate(memory, warn_unless_usable)
     with monkeypatch.context() as patch:
         patch.setenv(SKIP, "1")
-        await cluster.gate()
-        assert cluster.has_warned("not waiting for the Nodes")
+        assert "not waiting for the Nodes" in await gate(memory)
 
-    await cluster.configure("w1", document("KubeNodeConfig", skipNodeRegistration=True))
-    await cluster.gate()
-    assert not cluster.has_warned("not verified")
+    memory["w1"].config = f"{memory['w1'].active_config}\n---\n{document('KubeNodeConfig', skipNodeRegistration=True)}"
+    assert await gate(memory) == ""
 
-    assert "announce the VIP" in await cluster.fails_with(f"{cluster.lab.vip}:6443 to answer", vip=cluster.lab.vip)
-    for endpoint in (f"https://{cluster.lab.vip}:6443", "https://localhost:1"):  # kube-vip may provide it later
-        await cluster.gate(endpoint=endpoint)
-        assert cluster.has_warned("is not verified")
+    error = await failure(memory, vip=VIP)
+    assert f"{VIP}:6443 to answer" in error and "announce the VIP" in error
+    for endpoint in (f"https://{VIP}:6443", "https://192.0.2.1:7443"):  # kube-vip may provide it later
+        assert "is not verified" in await gate(memory, endpoint=endpoint)
 
 
-async def test_without_a_cni_a_worker_must_register_only_if_talos_serves_the_endpoint(cluster):
-    await cluster.start(NO_CNI, worker=['cluster: {token: "abcdef.0123456789abcdef"}'])
-    await cluster.fails_with("no Node is registered for w1")
-    # Without a real Kubernetes, a bootstrap-only CNI is not created, so the gate must not wait for it.
-    bootstrap_only = partial(wait_until_usable, unlisted=[cni()])
-    await cluster.gate(endpoint=f"https://{cluster.lab.vip}:6443", run=bootstrap_only)
-    await cluster.gate(endpoint=f"https://{cluster.lab.vip}:6443")
-    assert cluster.has_warned("is not verified")
+async def test_without_a_cni_a_worker_must_register_only_if_talos_serves_the_endpoint(memory):
+    del memory.kubernetes.nodes["w1"]
+    memory.kubernetes.set_ready("cp1", False)
+    assert "no Node is registered for w1" in await failure(memory)
+    # A node that lists no manifests creates no bootstrap-only CNI either, so the gate must not wait for it.
+    for run in (wait_until_usable, partial(wait_until_usable, unlisted=[cni()])):
+        assert "is not verified" in await gate(memory, run, endpoint=f"https://{VIP}:6443")
 
 
-@pytest.mark.needs("kubernetes")
-async def test_real_kubernetes_waits_for_what_the_manifests_install(cluster):
-    lab = cluster.lab
-    lab.use_real_kubernetes()
-    await cluster.start(NO_CNI, CLOUD, worker=[CLOUD], platform="scaleway", zone="fr-par-1")
-    await cluster.gate()
-    assert cluster.has_warned("until you install a cloud controller manager")
+async def test_gate_waits_only_for_a_cloud_controller_that_the_manifests_install(memory, manifests):
+    taint(memory, "cp1")
+    assert "until you install a cloud controller manager" in await gate(memory)
+    bootstrap_only = partial(wait_until_usable, unlisted=[CONTROLLER])
+    assert "has not initialized cp1; it has no pod" in await failure(memory, run=bootstrap_only)
+    manifests.append(CONTROLLER)
+    add_failing_pod(memory, "controller-1", "cp1", CONTROLLER)
+    error = await failure(memory)
+    assert "has not initialized cp1; pod kube-system/controller-1 on cp1 fails" in error
+    assert "kubectl -n kube-system logs controller-1" in error
+    memory.clock.later(1, memory.kubernetes.nodes["cp1"]["spec"].clear)
+    assert await gate(memory) == ""
 
-    bootstrap_only = partial(wait_until_usable, unlisted=[CONTROLLER, cni()])
-    await cluster.fails_with("the cloud controller manager has not initialized", run=bootstrap_only)
 
-    controller = [CONTROLLER, *yaml.safe_load_all((SCALEWAY / "rights.yaml").read_text())]
-    await cluster.install(*controller, cni(nodeSelector={"kubernetes.io/hostname": "cp1"}))
-    error = await cluster.fails_with("pod kube-system/scaleway-cloud-controller-manager-")
-    assert "has not initialized cp1" in error
-    assert "kubectl -n kube-system logs scaleway-cloud-controller-manager-" in error
-
-    async with any_api([NodeRef("cp1", f"{lab.network}.11")], lab.credentials()) as api:
-        key = {"SCW_ACCESS_KEY": "SCW" + "X" * 17, "SCW_SECRET_KEY": str(uuid.uuid4()), "SCW_DEFAULT_REGION": "fr-par"}
-        secret = {"metadata": {"name": "scaleway-secret"}, "stringData": key}
-        await api.post("/api/v1/namespaces/kube-system/secrets", secret)
-        await cluster.fails_with("these Nodes are not ready: w1; the CNI has no pod there")
-        everywhere = {"spec": {"template": {"spec": {"nodeSelector": None}}}}
-        await api.merge("/apis/apps/v1/namespaces/kube-system/daemonsets/agent", everywhere)
-    await cluster.gate()
-    assert not cluster.has_warned("until you install")
+async def test_gate_waits_for_the_cni_that_the_manifests_install(memory, manifests):
+    manifests.append(cni())
+    for name in memory.machines:
+        memory.kubernetes.set_ready(name, False)
+    assert "these Nodes are not ready: cp1 and w1; the CNI has no pod there" in await failure(memory)
+    memory.kubernetes.set_ready("cp1", True)
+    add_failing_pod(memory, "agent-w1", "w1", cni())
+    assert "these Nodes are not ready: w1; pod kube-system/agent-w1 on w1 fails" in await failure(memory)
+    memory.clock.later(1, partial(memory.kubernetes.set_ready, "w1", True))
+    assert await gate(memory) == ""

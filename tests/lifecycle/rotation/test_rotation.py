@@ -1,17 +1,16 @@
-"""Rotating CAs and the bootstrap token: the config edits, and whole rotations on a simulated cluster."""
+"""Rotating CAs and the bootstrap token: the config edits, a rotation with real TLS, and its gates."""
 
-import asyncio
 import base64
-import contextlib
-from collections.abc import Collection
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
+from functools import partial
 
 import pytest
 import yaml
 
 from talos_stacks.clients.talos import Client, Credentials, TalosError
 from talos_stacks.core.errors import OperationError
+from talos_stacks.lifecycle.health.propagation import SETTLE
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.rotation.ca import rotate
 from talos_stacks.lifecycle.rotation.steps import (
@@ -27,12 +26,13 @@ from talos_stacks.machinery import client_certificate
 from talos_stacks.machinery.pki import generate_kubernetes_ca, generate_talos_ca, new_token
 from talos_stacks.machinery.secrets import KeyPair
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
-from tests.lifecycle.stuck import stuck_on
-from tests.simulator.machine.lab import Lab, until
+from tests.memory_cluster.calls import ALWAYS
+from tests.simulator.machine.lab import Lab, cancel_when, cluster_of
 
 pytestmark = pytest.mark.slow
 
-NAMES = ("cp1", "cp2", "cp3", "w1")
+NAMES = ("cp1", "w1")
+cluster = cluster_of(*NAMES)
 NOW = datetime.now(UTC)
 
 
@@ -149,20 +149,15 @@ class Rotation:
         talos, kubernetes = generate_talos_ca(NOW, "v1.15"), generate_kubernetes_ca(NOW, "v1.15")
         return cls(lab, (os, talos), (k8s, kubernetes), (token, new_token()))
 
-    async def run(self, timeout: float = 60.0, leaving: Collection[str] = ()) -> None:
+    async def run(self) -> None:
         machines = [NodeRef(name, self.lab.named(name).hardware.address) for name in NAMES]
         authorities = CaHistory(self.talos, self.kubernetes)
         messages = self.messages.append
-        await rotate(authorities, self.tokens, machines[:3], machines[3:], timeout, messages, leaving=leaving)
+        await rotate(authorities, self.tokens, machines[:1], machines[1:], 60, messages)
 
     async def interrupt_at(self, text: str) -> None:
         """Start the rotation, and cancel it as soon as it reports this text."""
-        task = asyncio.create_task(self.run())
-        await until(lambda: task.done() or any(text in line for line in self.messages), text)
-        task.cancel()
-        with contextlib.suppress(asyncio.CancelledError):
-            await task
-        assert task.cancelled()
+        await cancel_when(self.run(), lambda: any(text in line for line in self.messages), text)
 
     def cas_by_node(self, place: CaKind) -> dict[str, tuple[str, tuple[str, ...]]]:
         sessions = {name: self.lab.named(name).session for name in NAMES}
@@ -198,18 +193,11 @@ STEP_MESSAGES = (
 
 
 @pytest.mark.asyncio(loop_scope="module")
-@pytest.mark.parametrize(
-    "cuts",
-    [
-        pytest.param((*STEP_MESSAGES[1:6:3], STEP_MESSAGES[-1]), id="sample"),
-        pytest.param(STEP_MESSAGES, marks=pytest.mark.exhaustive, id="all"),
-    ],
-)
-async def test_interrupted_rotation_of_all_secrets_resumes(cluster: Lab, cuts: tuple[str, ...]) -> None:
+async def test_interrupted_rotation_of_all_secrets_resumes(cluster: Lab) -> None:
     rotation = Rotation.of(cluster)
     reboots = len(cluster.events("reboot"))
     old, new = rotation.talos
-    for text in cuts:
+    for text in STEP_MESSAGES:
         await rotation.interrupt_at(text)
     assert await rotation.can_join(rotation.tokens[0]) and await rotation.can_join(rotation.tokens[1]), (
         "some nodes still have the old one"
@@ -226,38 +214,63 @@ async def test_interrupted_rotation_of_all_secrets_resumes(cluster: Lab, cuts: t
         assert not await rotation.is_accepted(name, old, new)
         assert not await rotation.is_accepted(name, new, old)
     assert len(cluster.events("reboot")) == reboots
-    assert cluster.events("violation") == [], "one API server restarts at a time, and no kubelet is locked out"
-    assert len(cluster.events("apiserver-restart")) == 3 * 4, "three steps for the CA, and the token"
+    assert cluster.events("violation") == [], "no kubelet is locked out"
+    assert len(cluster.events("apiserver-restart")) == 4, "three steps for the CA, and the token"
     dropped = [line.split()[0] for line in rotation.messages if "trusts only the new Kubernetes CA" in line]
-    assert dropped == ["w1", "cp1", "cp2", "cp3"]
+    assert dropped == ["w1", "cp1"]
     lines = len(rotation.messages)
     await rotation.run()
     assert [line for line in rotation.messages[lines:] if " new " in line] == []
 
 
-@pytest.mark.asyncio(loop_scope="module")
-async def test_resumed_rotation_waits_for_the_first_control_plane(cluster: Lab) -> None:
-    rotation = replace(Rotation.of(cluster), talos=(cluster.secrets.os,), tokens=())
-    await rotation.interrupt_at("trusts the new Kubernetes")
-    cluster.faults.set("cp1", "clock-skew", seconds=30)
-    try:
-        with stuck_on("clock is not synchronized"), pytest.raises(OperationError, match="cp1"):
-            await rotation.run(timeout=5)
-    finally:
-        cluster.faults.clear("cp1", "clock-skew")
-    assert [name for name, (_, accepted) in rotation.cas_by_node(CaKind.KUBERNETES).items() if accepted] == ["cp1"]
+def rotate_in_memory(memory, history, **options):
+    return rotate(history, (), memory.control_planes, memory.workers, 8, memory.report, **options)
 
 
-@pytest.mark.asyncio(loop_scope="module")
-async def test_dead_node_blocks_rotation_unless_it_is_being_removed(cluster: Lab) -> None:
-    rotation = Rotation.of(cluster)
-    old, new = rotation.talos
-    await cluster.named("w1").power_off()
+@pytest.fixture
+def configured(empty_memory, pairs):
+    """Three control planes and a worker in memory, whose two CAs are the first of the pairs."""
+    for machine in empty_memory.populate(workers=1).machines.values():
+        config = next(yaml.safe_load_all(configuration(pairs[0], role=machine.role)))
+        machine.config = yaml.safe_dump(config | {"cluster": {"ca": dict(config["machine"]["ca"])}})
+    return empty_memory
+
+
+async def test_control_planes_change_one_at_a_time_and_drop_the_old_ca_after_the_workers(configured, pairs):
+    memory, down = configured, []
+
+    def restart_api_server():
+        machine = memory[memory.calls[-1].target]
+        down.extend(name for name, other in memory.machines.items() if not other.is_api_ready)
+        machine.is_api_ready = not machine.is_control_plane
+        memory.clock.later(SETTLE + 1, partial(setattr, machine, "is_api_ready", True))
+
+    memory.before("ApplyConfiguration", restart_api_server, times=ALWAYS)
+    await rotate_in_memory(memory, CaHistory(pairs[:1], pairs[:2]))
+    applied = [call.target for call in memory.calls if call.name == "ApplyConfiguration"]
+    assert applied == ["cp1", "cp2", "cp3", "w1"] * 2 + ["w1", "cp1", "cp2", "cp3"] and down == []
+
+
+async def test_resumed_rotation_waits_for_the_first_control_plane(configured, pairs):
+    first = configured["cp1"]
+    first.config = apply_step(RotationStep.ACCEPT, first.config, CaKind.KUBERNETES, pairs[:2])
+    first.is_api_ready = False
+    with pytest.raises(OperationError, match="cp1"):
+        await rotate_in_memory(configured, CaHistory(pairs[:1], pairs[:2]))
+    assert configured.changes == []
+
+
+async def test_dead_node_blocks_rotation_unless_it_is_being_removed(configured, pairs):
+    old, new = pairs[:2]
+    history = CaHistory((old, new), pairs[:1])
+    configured["w1"].power_off()
+
+    def trusts():
+        return {configured_cas(configured[node.name].config) for node in configured.control_planes}
+
     with pytest.raises(OperationError, match=r"w1 \(.*the machine config to be applied"):
-        await rotation.run(timeout=8)
-    for name in NAMES[:3]:
-        assert rotation.cas_by_node(CaKind.TALOS)[name] == (*crt(old), crt(new))
-        assert await rotation.is_accepted(name, old, old) and await rotation.is_accepted(name, new, old)
-    await rotation.run(timeout=20, leaving={"w1"})
-    assert {rotation.cas_by_node(CaKind.TALOS)[name] for name in NAMES[:3]} == {(*crt(new), ())}
-    assert any("w1" in line and "skipped, because it is being removed" in line for line in rotation.messages)
+        await rotate_in_memory(configured, history)
+    assert trusts() == {(*crt(old), crt(new))}
+    await rotate_in_memory(configured, history, leaving={"w1"})
+    assert trusts() == {(*crt(new), ())}
+    assert any("w1" in line and "skipped, because it is being removed" in line for line in configured.lines)

@@ -2,11 +2,14 @@
 
 import asyncio
 from functools import partial
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from talos_stacks.clients.talos import Code
+from talos_stacks.clients import kubernetes
+from talos_stacks.clients.talos import Client, Code
 from talos_stacks.clients.talos.models import Stage
+from talos_stacks.core.errors import OperationError
 from talos_stacks.core.progress import EventKind
 from talos_stacks.lifecycle.node.annotations import CORDON, Phase
 from talos_stacks.lifecycle.node.spec import PriorState
@@ -169,6 +172,7 @@ async def test_rollback_of_an_earlier_update_is_retried(memory):
     mark_upgrade(memory, "w1", boot="earlier")
     await run(memory, "upgrade", "w1")
     assert_ends_on(memory, NEW_VERSION)
+    assert any(f"rebooted into {VERSION} instead of" in line for line in memory.lines)
 
 
 @pytest.mark.parametrize(("count", "accepts", "is_forced"), [(1, False, False), (2, True, True), (3, True, False)])
@@ -274,3 +278,70 @@ async def test_new_node_whose_disk_cannot_be_read_joins_with_a_warning(memory):
     assert await upgrade(memory, adopt=True) == {}
     (warning,) = memory.warnings
     assert "may join with another Talos version" in warning
+
+
+async def test_upgrade_power_cycles_on_request_and_keeps_an_operators_cordon(memory):
+    memory.kubernetes.cordon("w1")
+    await run(memory, "upgrade", "w1", power_cycle=True)
+    (request,) = memory.requests("Reboot")
+    assert (request.mode, memory["w1"].version, memory.kubernetes.cordoned) == (request.POWERCYCLE, NEW_VERSION, ["w1"])
+
+
+async def test_upgrade_reuses_one_kubernetes_client(empty_memory):
+    memory = empty_memory.populate(control_planes=1, workers=1)
+    with patch("talos_stacks.lifecycle.node.kubernetes_node.Client", wraps=kubernetes.Client) as client_class:
+        await run(memory, "upgrade", "w1")
+    assert client_class.call_count == 1
+
+
+@both_calls
+async def test_control_plane_is_not_installed_while_another_is_down(memory, operation):
+    """A power failure would boot the installation."""
+    memory["cp3"].power_off()
+    assert "quorum to allow the node to go down" in await refusal(memory, operation, "cp1")
+    assert memory.changes == []
+
+
+async def test_installed_control_plane_stays_uncordoned_until_quorum_allows_its_reboot(memory):
+    mark_upgrade(memory, "cp1")
+    memory["cp3"].power_off()
+    assert "quorum to allow the node to go down" in await refusal(memory, "upgrade", "cp1")
+    assert steps(memory) == []
+
+
+async def test_one_of_two_control_planes_gets_no_legacy_call_without_the_accepted_outage(empty_memory):
+    memory = empty_memory.populate(control_planes=2)
+    assert "acceptQuorumLoss" in await refusal(memory, "staged upgrade", "cp2")
+    assert memory.changes == []
+
+
+async def test_extra_kernel_arguments_select_the_legacy_call(memory, monkeypatch):
+    monkeypatch.setattr(Client, "passes_kernel_arguments", AsyncMock(return_value=True))
+    await run(memory, "upgrade", "w1")
+    assert steps(memory) == [*DRAIN, "Upgrade w1", "uncordon w1"]
+
+
+async def test_legacy_call_without_a_drain_gets_the_time_in_which_talos_evicts_the_pods(memory):
+    memory["w1"].version, memory["w1"].stop_seconds = "v1.12.4", 1.5
+    await run(memory, "upgrade", "w1", drain_timeout=0)
+    assert_ends_on(memory, NEW_VERSION)
+
+
+async def test_pull_is_repeated_after_a_lost_connection(memory):
+    memory.fail("Pull", LostConnectionError(), times=1)
+    await run(memory, "upgrade", "w1")
+    assert steps(memory) == UPGRADE
+
+
+@both_calls
+async def test_pull_that_hangs_names_the_registry_before_the_drain(memory, operation):
+    memory.hang("Pull")
+    assert "can reach registry.example.net" in await refusal(memory, operation, "w1")
+    assert memory.changes == []
+
+
+async def test_known_node_in_maintenance_mode_is_not_upgraded(memory):
+    memory["w1"].enter_maintenance()
+    with pytest.raises(OperationError, match="is in maintenance mode, because it was reset or reinstalled"):
+        await upgrade(memory, adopt=False)
+    assert memory.changes == []

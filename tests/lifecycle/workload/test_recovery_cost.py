@@ -103,7 +103,7 @@ class ManyNodes:
         return {"items": pods}
 
 
-@pytest.mark.parametrize("workers", [15, pytest.param(200, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("workers", [15, pytest.param(200, marks=pytest.mark.search)])
 async def test_last_node_costs_the_same_as_the_second(empty_memory, workers):
     memory = empty_memory
     memory.max_calls = 20_000

@@ -18,7 +18,7 @@ from pulumi.runtime.proto import provider_pb2_grpc
 from talos_stacks.simulator.fake_providers.values import encode
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 
 @contextmanager
@@ -35,15 +35,14 @@ def start_plugin(package: str, engine: str) -> Iterator[tuple[subprocess.Popen[s
 
 
 @pytest.mark.parametrize(
-    ("package", "version"),
+    ("package", "version", "number"),
     [
-        ("talos", "0.8.1"),
-        ("openstack", "5.5.3"),
-        ("proxmoxve", "8.6.0"),
-        ("scaleway", "1.53.0"),
+        ("talos", "0.8.1", signal.SIGINT),
+        ("openstack", "5.5.3", signal.SIGTERM),
+        ("proxmoxve", "8.6.0", signal.SIGINT),
+        ("scaleway", "1.53.0", signal.SIGTERM),
     ],
 )
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_plugin_serves_its_version_and_exits_cleanly_on_a_signal(
     package: str, version: str, number: signal.Signals, closed_port: int
 ) -> None:

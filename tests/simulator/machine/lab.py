@@ -15,6 +15,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+import pytest
+import pytest_asyncio
 from google.protobuf.empty_pb2 import Empty
 from grpclib import GRPCError
 from grpclib.client import Channel
@@ -305,14 +307,27 @@ async def running(directory: Path, program: Path | None = None) -> AsyncIterator
     assert lab.events("defect") == []
 
 
-async def bring_up(lab: Lab) -> None:
-    """Bring up a cluster of three control plane nodes and one worker."""
-    for name, octet in {"cp1": 11, "cp2": 12, "cp3": 13, "w1": 21}.items():
-        machine = await lab.in_maintenance(name, octet)
-        role = "worker" if name == "w1" else "controlplane"
+async def bring_up(lab: Lab, names: Sequence[str] = ("cp1", "cp2", "cp3", "w1")) -> None:
+    """Bring up a cluster. A third control plane takes longest, because etcd admits it only after five seconds."""
+    for name in names:
+        role, tens = ("worker", 20) if name.startswith("w") else ("controlplane", 10)
+        machine = await lab.in_maintenance(name, tens + int(name[-1]))
         await lab.apply(machine, lab.configuration(name, role, vip=True))
     await lab.bootstrap(lab.named("cp1"))
-    await until(lambda: len(lab.events("etcd-voting")) == 2, "three voting members")
-    await until(lambda: len(lab.events("kubelet-joined")) == 4, "four nodes")
-    await until(lambda: len(lab.events("apiserver-up")) == 3, "three API servers")
+    control_planes = sum(name.startswith("cp") for name in names)
+    await until(lambda: len(lab.events("etcd-voting")) == control_planes - 1, "all members to vote")
+    await until(lambda: len(lab.events("kubelet-joined")) == len(names), "all nodes")
+    await until(lambda: len(lab.events("apiserver-up")) == control_planes, "all API servers")
     await until(lambda: lab.events("vip-taken"), "a VIP holder")
+
+
+def cluster_of(*names: str) -> Any:
+    """Return a fixture that a module assigns to ``cluster`` if these nodes are enough for its tests."""
+
+    @pytest_asyncio.fixture(scope="module", loop_scope="module")
+    async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Lab]:
+        async for lab in running(tmp_path_factory.mktemp("cluster"), etcd()):
+            await bring_up(lab, names)
+            yield lab
+
+    return cluster

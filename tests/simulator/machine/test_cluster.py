@@ -23,7 +23,7 @@ from tests.lifecycle.kubernetes_upgrade.support import api
 from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import CONTROL_PLANES, healthy_again, kubernetes, members
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 def vip_holder(lab: Lab) -> str:

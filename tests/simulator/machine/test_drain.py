@@ -5,12 +5,13 @@ import pytest
 from talos_stacks.clients.talos.gen.machine_pb2 import UpgradeRequest
 from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.mini_apiserver.server import KubeApi
-from tests.simulator.machine.lab import Lab, until
+from tests.simulator.machine.lab import Lab, cluster_of, until
 from tests.simulator.machine.patches import installer
 from tests.simulator.machine.support import NEXT
 from tests.versions import NEXT_TALOS_PATCH, TALOS
 
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+cluster = cluster_of("cp1", "w1")
 
 
 async def unschedulable(cluster: Lab, name: str) -> bool:
@@ -48,10 +49,9 @@ async def test_foreign_cordon_survives_the_boot(cluster: Lab) -> None:
 
 async def test_upgrade_without_kubernetes_api_keeps_old_version(cluster: Lab) -> None:
     machine, boots = cluster.named("w1"), len(cluster.events("boot", "w1"))
-    for name in ("cp1", "cp2", "cp3"):
-        session = cluster.named(name).session
-        assert session and isinstance(session.kubeapi, KubeApi)
-        session.kubeapi.close()
+    session = cluster.named("cp1").session
+    assert session and isinstance(session.kubeapi, KubeApi)
+    session.kubeapi.close()
     response = await cluster.call(machine, "MachineService/Upgrade", UpgradeRequest(image=NEXT))
     assert response.messages[0].ack
     await until(lambda: len(cluster.events("boot", "w1")) > boots, "the reboot")

@@ -19,7 +19,7 @@ from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.support import CONTROL_PLANES, NEXT, all_healthy, healthy_again, labels, members
 from tests.versions import NEXT_TALOS_PATCH
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 
 async def test_defragment_and_alarms_work_on_control_planes_only(cluster: Lab) -> None:

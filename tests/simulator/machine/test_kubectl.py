@@ -13,12 +13,13 @@ from talos_stacks.simulator.machine.http import Response, send_request
 from talos_stacks.simulator.machine.pki import CertificateAuthority, client_context
 from talos_stacks.simulator.machine.storage import StorageLayout
 from talos_stacks.simulator.settings import STORAGE_SYSTEMS
-from tests.simulator.machine.lab import Lab
+from tests.simulator.machine.lab import Lab, cluster_of
 from tools.programs import find_program
 
 KUBECTL = find_program("kubectl")
 Kubectl = Callable[..., Awaitable[str]]
 pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+cluster = cluster_of("cp1", "cp2", "w1")
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
 
 
@@ -50,7 +51,7 @@ async def test_discovery_lists_only_the_served_kinds(cluster: Lab) -> None:
 
 async def test_nodes_are_served_as_table(cluster: Lab) -> None:
     nodes = await rows(cluster)
-    assert sorted(nodes) == ["cp1", "cp2", "cp3", "w1"]
+    assert sorted(nodes) == ["cp1", "cp2", "w1"]
     assert nodes["cp1"]["Status"] == nodes["w1"]["Status"] == "Ready"
     assert (nodes["cp1"]["Roles"], nodes["w1"]["Roles"]) == ("control-plane", "<none>")
     assert nodes["w1"]["Internal-IP"] == cluster.named("w1").hardware.address
@@ -68,7 +69,7 @@ async def test_cordoned_node_shows_scheduling_disabled(cluster: Lab) -> None:
 @pytest.mark.parametrize(
     ("selector", "names"),
     [
-        ("node-role.kubernetes.io/control-plane", ["cp1", "cp2", "cp3"]),
+        ("node-role.kubernetes.io/control-plane", ["cp1", "cp2"]),
         ("kubernetes.io/hostname=w1", ["w1"]),
         ("kubernetes.io/hostname%3D%3Dw1,kubernetes.io/os%3Dlinux", ["w1"]),
         ("kubernetes.io/hostname=other", []),
@@ -125,11 +126,11 @@ def kubectl(cluster: Lab, tmp_path: Path) -> Kubectl:
 
 
 async def test_kubectl_prints_the_nodes(cluster: Lab, kubectl: Kubectl) -> None:
-    assert await kubectl("get", "nodes", "--output", "name") == "node/cp1\nnode/cp2\nnode/cp3\nnode/w1\n"
+    assert await kubectl("get", "nodes", "--output", "name") == "node/cp1\nnode/cp2\nnode/w1\n"
     lines = (await kubectl("get", "nodes")).splitlines()
     assert lines[0].split() == ["NAME", "STATUS", "ROLES", "AGE", "VERSION"]
     assert [line.split()[:3] for line in lines[1:]] == [
-        *(["cp1", "Ready", "control-plane"], ["cp2", "Ready", "control-plane"], ["cp3", "Ready", "control-plane"]),
+        *(["cp1", "Ready", "control-plane"], ["cp2", "Ready", "control-plane"]),
         ["w1", "Ready", "<none>"],
     ]
     assert f"Server Version: v{cluster.kubernetes}" in await kubectl("version")
@@ -148,4 +149,4 @@ async def test_kubectl_works_with_the_workloads(cluster: Lab, kubectl: Kubectl, 
     manifest = tmp_path / "agent.yaml"
     manifest.write_text("apiVersion: apps/v1\nkind: DaemonSet\nmetadata: {name: agent}\nspec: {template: {}}")
     assert "created" in await kubectl("create", "--validate=false", "--filename", str(manifest))
-    assert await kubectl("get", "ds", "agent", "--output", "jsonpath={.status.updatedNumberScheduled}") == "4"
+    assert await kubectl("get", "ds", "agent", "--output", "jsonpath={.status.updatedNumberScheduled}") == "3"

@@ -47,7 +47,6 @@ from tests.simulator.machine.patches import deletion
 from tests.simulator.machine.support import dead_route
 
 pytestmark = [
-    pytest.mark.exhaustive,
     pytest.mark.needs("kubernetes"),
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.xdist_group("kubernetes"),

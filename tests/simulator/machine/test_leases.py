@@ -9,7 +9,7 @@ from tests.simulator.machine.lab import Lab, until
 from tests.simulator.machine.patches import deletion
 from tests.simulator.machine.support import dead_route, kubernetes
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 LEASES = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases"
 NO_KUBE_PRISM = deletion("KubePrismConfig")
 

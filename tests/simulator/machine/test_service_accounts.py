@@ -13,9 +13,10 @@ from talos_stacks.clients.talos import Code, Credentials, TalosError
 from talos_stacks.machinery.pki import CLIENT_AUTH
 from talos_stacks.simulator.machine.pki import client_context
 from tests.documents import document
-from tests.simulator.machine.lab import until
+from tests.simulator.machine.lab import cluster_of, until
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
+cluster = cluster_of("cp1", "cp2", "w1")
 NAMESPACE = "/api/v1/namespaces/people"
 SECRETS = f"{NAMESPACE}/secrets"
 ACCOUNTS = "/apis/talos.dev/v1alpha1/namespaces/people/serviceaccounts"

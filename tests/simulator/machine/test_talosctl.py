@@ -17,7 +17,7 @@ from tools.programs import find_program
 
 TALOSCTL = find_program("talosctl")
 pytestmark = [
-    pytest.mark.exhaustive,
+    pytest.mark.slow,
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.skipif(not TALOSCTL, reason="talosctl is not on PATH"),
 ]

@@ -1,11 +1,18 @@
 """A project and its lab."""
 
+import io
 import os
+import shutil
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 from pathlib import Path
+from unittest.mock import patch
 
+from talos_stacks.cli.main import main
+from talos_stacks.simulator.lab import lifecycle
 from talos_stacks.simulator.run import Run
 from tests.checkout import ROOT
 from tests.versions import CONTRACT, KUBERNETES, TALOS
@@ -28,6 +35,7 @@ config:
       - {{name: cp-1, role: controlplane, address: 192.168.7.11, installDisk: {{busPath: /pci0/virtio2}}}}
       - {{name: w-1, role: worker, address: 192.168.7.21, installDisk: {{busPath: /pci0/virtio2}}}}
 """
+LOOPBACK = STACK.replace("192.168.7.", "127.0.77.")
 
 
 @dataclass
@@ -64,3 +72,31 @@ class Lab:
             text=True,
             timeout=300,
         )
+
+    def in_process(self, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
+        """Run a command that starts neither a simulator nor a program in the lab. That saves the start of Python."""
+        command, out, err = self.command(*arguments), io.StringIO(), io.StringIO()
+        environment = {"LAB_HOME": str(self.home)} | variables
+        with patch.dict(os.environ, environment), redirect_stdout(out), redirect_stderr(err):
+            code = main(command[command.index("talos_stacks.cli") + 1 :])
+        return subprocess.CompletedProcess(command, code, out.getvalue(), err.getvalue())
+
+
+@contextmanager
+def project_with_lab(folder: Path) -> Iterator[Lab]:
+    """Write a project with a minimal program, and stop its labs after the block."""
+    project = folder / "project"
+    project.mkdir()
+    other_stacks = shutil.ignore_patterns("node", "zone")
+    shutil.copytree(ROOT / "patches", project / "patches", ignore=other_stacks)
+    (project / "Pulumi.yaml").write_text(PROJECT)
+    (project / "Pulumi.trial.yaml").write_text(STACK)
+    (project / "__main__.py").write_text(
+        "import pulumi\npulumi.export('password', pulumi.Config().require_secret('registryPassword'))\n"
+    )
+    lab = Lab(project, folder / "runs")
+    try:
+        yield lab
+    finally:
+        for run in lab.home.glob("[!.]*"):
+            lifecycle.stop(Run(run.name, lab.home), print)

@@ -53,7 +53,6 @@ def test_broken_base_fails_and_target_none_skips_it(lab: Lab, deployed: Path) ->
     assert deployed.read_text().split() == ["broken", "repaired"]
 
 
-@pytest.mark.exhaustive
 def test_rehearsal_killed_during_its_base_resumes_there(lab: Lab, deployed: Path) -> None:
     set_version(lab, "committed")
     commit(lab.project)

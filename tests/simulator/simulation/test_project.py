@@ -18,7 +18,7 @@ from talos_stacks.simulator.lab.server import Simulator
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, StackError, read
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 
 STACK = """\
 encryptionsalt: v1:AAAAAAAAAAA=:v1:x:y

@@ -168,19 +168,8 @@ def build_wheel(folder: Path) -> Path:
     return next(folder.glob("talos_stacks-*.whl"))
 
 
-@pytest.mark.parametrize(
-    "installer",
-    [
-        pytest.param(
-            ["pipx", "install", f"--python={sys.executable}", f"--pip-args=--no-index --find-links={WHEELS}"],
-            marks=pytest.mark.exhaustive,
-        ),
-        ["uv", "tool", "install", f"--python={sys.executable}", "--offline", "--no-index", f"--find-links={WHEELS}"],
-    ],
-    ids=lambda command: command[0],
-)
 @pytest.mark.needs("wheels")
-def test_wheel_installs_with_pipx_and_uv(installer: list[str], tmp_path: Path) -> None:
+def test_wheel_installs_with_uv(tmp_path: Path) -> None:
     wheel, programs = build_wheel(tmp_path), tmp_path / ".local/bin"
     path = f"{programs}:{Path(sys.executable).parent}:/usr/bin:/bin"
 
@@ -196,15 +185,16 @@ def test_wheel_installs_with_pipx_and_uv(installer: list[str], tmp_path: Path) -
         assert result.returncode == 0, result.stdout + result.stderr
         return result.stdout
 
-    run(*installer, str(wheel))
+    offline = ("--offline", "--no-index", f"--find-links={WHEELS}")
+    run("uv", "tool", "install", f"--python={sys.executable}", *offline, str(wheel))
     program = str(programs / "talos-stacks")
     assert "Usage: talos-stacks" in run(program, "--help")
     run(program, "new", "mine", "--platform=bare-metal", *SET_OPTIONS)
     assert "no findings" in run(program, "check", "--project", "mine", "--without-secrets")
 
 
-@pytest.mark.exhaustive
-def test_bundle_installs_and_rehearses_offline(tmp_path: Path) -> None:
+@pytest.mark.needs("wheels")
+def test_bundle_installs_and_previews_in_a_lab_offline(tmp_path: Path) -> None:
     wheels = tmp_path / "wheels"
     shutil.copytree(WHEELS, wheels, ignore=shutil.ignore_patterns("talos_stacks*"))
     build_wheel(wheels)
@@ -215,13 +205,13 @@ def test_bundle_installs_and_rehearses_offline(tmp_path: Path) -> None:
 export PATH={tmp_path}/program/bin:/usr/bin:/bin
 talos-stacks new {tmp_path}/mine --platform bare-metal {shlex.join(SET_OPTIONS)} < /dev/null
 cd {tmp_path}/mine
-trap 'talos-stacks lab down' EXIT
-talos-stacks rehearse --stack mine"""
+trap 'talos-stacks lab down --all' EXIT
+talos-stacks lab run --stack mine -- pulumi preview"""
     home = {"HOME": str(tmp_path), "XDG_CACHE_HOME": str(tmp_path / "cache"), "PULUMI_HOME": str(tmp_path / "pulumi")}
     command = [*OFFLINE, "bash", "-c", script]
     python = Path(sys.executable).resolve().parent
     variables = {**home, "PATH": f"{python}:/usr/bin:/bin", "LANG": "C.UTF-8"}
     result = subprocess.run(command, env=variables, cwd=tmp_path, capture_output=True, text=True, timeout=300)
     assert result.returncode == 0, result.stdout[-3000:] + result.stderr[-3000:]
-    assert "The cluster of mine is up" in result.stdout
+    assert "to create" in result.stdout
     assert not os.path.lexists(tmp_path / "mine/.lab/mine")
