@@ -165,7 +165,6 @@ def test_only_control_plane_is_retired_after_another_has_joined():
     ],
     ids=["control plane", "VM", "bare-metal worker"],
 )
-@pytest.mark.exhaustive
 def test_node_gets_another_name_by_retiring(old, platform, pattern):
     stack = deployed(3)
     stack.platform = platform
@@ -180,7 +179,6 @@ def test_node_gets_another_name_by_retiring(old, platform, pattern):
 
 
 @pytest.mark.parametrize(("old", "role"), [("w1", "controlplane"), ("cp2", "worker")])
-@pytest.mark.exhaustive
 def test_node_gets_another_role_by_retiring(old, role):
     stack = deployed(3)
     stack.node(old)["role"] = role
@@ -196,7 +194,6 @@ def test_node_gets_another_role_by_retiring(old, role):
 
 
 @pytest.mark.parametrize(("old", "role"), [("w1", "worker"), ("cp1", "controlplane")])
-@pytest.mark.exhaustive
 def test_node_that_cannot_move_gets_a_successor(old, role):
     class Cloud(VirtualPlatform):
         moves_addresses = False

@@ -205,6 +205,12 @@ def test_unfinished_first_update_has_lost_nothing(project, memory, source):
     assert PROBLEM not in source(project)
 
 
+def test_status_sends_an_unfinished_first_update_to_up(project, memory):
+    lose(memory, empty, empty, empty)
+    project.state = replace(project.state, kubeconfig=None)
+    assert "which bootstraps etcd" in status(project) and "restore quorum" not in status(project)
+
+
 @pytest.mark.parametrize("operation", ["destroy", "refresh", "the check before a destroy"])
 def test_only_an_update_is_stopped(project, memory, operation, monkeypatch):
     lose(memory, wipe, wipe, wipe)

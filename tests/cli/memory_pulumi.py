@@ -176,7 +176,7 @@ class MemoryPulumi:
             case ["stack", "import", *_]:
                 self._take_lock()
                 assert self.state != MISSING
-                self.state = {"resources": json.loads(stdin)["deployment"]["resources"]}
+                self.state = {"resources": json.loads(stdin)["deployment"].get("resources", [])}
             case ["refresh", *flags] if {"--clear-pending-creates", "--skip-pending-creates"} & {*flags}:
                 self._clear_pending(flags)
             case ["up" | "refresh" | "destroy", *_] | ["state", "unprotect", *_]:

@@ -1,6 +1,8 @@
 """`recover --talosconfig` rebuilds a lost state from a running cluster, and erases nothing."""
 
+from dataclasses import replace
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -12,10 +14,10 @@ from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.machinery import client_certificate, read_secrets_yaml, talosconfig
 from talos_stacks.topology.secret_names import RECOVERED_SECRETS_KEY
 from tests.cli.fake_nodes import FakeNodes
-from tests.cli.memory_pulumi import memory_pulumi
+from tests.cli.memory_pulumi import CORRUPT, memory_pulumi
 from tests.cli.updates import fake_updates, step
 from tests.e2e.support.small import small_cluster
-from tests.state.entries import membership
+from tests.state.entries import membership, resource
 
 pytestmark = pytest.mark.slow
 
@@ -40,7 +42,7 @@ def platform():
 @pytest.fixture
 def machines(platform, empty_memory, checkout, bundle):
     """The running nodes of the stack file. No test may change one."""
-    topology = small_cluster(platform)
+    topology = small_cluster(platform) | {"manifests": {}}
     (checkout / "Pulumi.lab.yaml").write_text(yaml.safe_dump({"config": {"talos-stacks:cluster": topology}}))
     (checkout / "talosconfig").write_text(talosconfig("small", bundle.os.crt, client_certificate(bundle.os)))
     rendered = FakeNodes(checkout, bundle, empty_memory.credentials)
@@ -94,3 +96,42 @@ def test_cluster_that_the_update_would_bootstrap_stops_the_rebuild(rebuild, mach
     machines[CONTROL_PLANE].member = None
     code, _, err = rebuild("--yes")
     assert (code, pulumi.changes, updates.options) == (1, [], []) and "etcd restore" in err
+
+
+def test_complete_state_is_kept_and_a_leftover_key_is_removed(rebuild, checkout, pulumi, updates):
+    key, file = f"talos-stacks:{RECOVERED_SECRETS_KEY}", checkout / "Pulumi.lab.yaml"
+    file.write_text(f"{file.read_text()}  {key}: {{secure: encrypted}}\n")
+    pulumi.config[key] = {"value": "secrets", "secret": True}
+    state = pulumi.resources = [membership(WORKER, "10.30.0.121"), resource(tokens.KUBECONFIG, "kubeconfig")]
+    code, out, _ = rebuild("--yes")
+    assert (code, pulumi.resources, pulumi.config, updates.options) == (0, state, {}, [])
+    assert "nothing to rebuild" in out
+
+
+@pytest.mark.parametrize("cluster_id", [None, "another"])
+def test_state_is_discarded_only_if_it_has_other_secrets(rebuild, pulumi, bundle, cluster_id, monkeypatch):
+    stored = replace(bundle, cluster_id=cluster_id or bundle.cluster_id)
+    monkeypatch.setattr("talos_stacks.engine.stack_state.read", lambda _: Mock(bundle=stored))
+    state = pulumi.resources = [resource(tokens.SECRETS, "machine-secrets", parent=tokens.MACHINE_SECRETS)]
+    code, out, err = rebuild("--yes")
+    assert (code, pulumi.resources) == (0, [] if cluster_id else state), err
+    assert ("discarded a state" in out) is bool(cluster_id)
+
+
+def test_corrupt_state_is_discarded(rebuild, pulumi, updates):
+    pulumi.state = CORRUPT
+    code, out, err = rebuild("--yes")
+    assert (code, len(updates.options)) == (0, 1) and "discarded a state" in out, err
+
+
+def test_node_of_another_name_stops_the_rebuild(rebuild, machines, pulumi, updates):
+    machines[WORKER].config = machines[WORKER].config.replace(WORKER, "stranger")
+    code, _, err = rebuild("--yes")
+    assert (code, pulumi.changes, updates.options) == (1, [], []) and "stranger" in err
+
+
+@pytest.mark.parametrize("platform", ["openstack", "scaleway"])
+def test_cloud_gets_no_second_cluster_while_ids_are_missing(rebuild, updates):
+    code, _, err = rebuild("--yes")
+    assert (code, updates.options) == (1, [])
+    assert "nodes[1].adopt: is missing, so the resource would be created again" in " ".join(err.split())
