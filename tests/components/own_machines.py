@@ -8,7 +8,7 @@ import asyncio
 import copy
 import itertools
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pulumi
 from google.protobuf.json_format import MessageToDict
@@ -58,7 +58,10 @@ class OwnStack:
         self.gates = AsyncMock(**{"find_unhealthy.return_value": frozenset()})
         self.gates.begin.side_effect = lambda node: self.events.append(f"drain {node.name}")
         self.gates.finish.side_effect = lambda node: self.events.append(f"wait {node.name}")
-        monkeypatch.setattr(own_parts.MachineSteps, "_updates", self.gates)
+        self.gates.fail.side_effect = lambda node: self.events.append(f"stop {node.name}")
+        self.create_gates = Mock(return_value=self.gates)
+        monkeypatch.setattr(own_parts, "MachineUpdates", self.create_gates)
+        monkeypatch.setattr(own_parts, "admin_candidates", lambda _: [None])
         monkeypatch.setattr(own_parts, "replace_targets", lambda: self._targets)
         monkeypatch.setattr(own_parts, "log_note", self.notes.append)
         release = HeldRegistration.release
@@ -116,9 +119,12 @@ class OwnStack:
     def _program(self):
         self._loop = asyncio.get_running_loop()
         self._pool = pulumi.ComponentResource("my:index:Pool", "pool")
-        machines = {name: self._declare(name, **settings) for name, settings in self._settings.items()}
+        machines = self._declared = {}
+        for name, settings in self._settings.items():
+            machines[name] = self._declare(name, **settings)
         self._hooks = current_program().machines.hooks
         addresses = {name: settings.get("address", "192.0.2.9") for name, settings in self._settings.items()}
+        addresses = {name: it(machines[name]) if callable(it) else it for name, it in addresses.items()}
         topology = self._plan.topology.holding([name for name, it in self._settings.items() if it.get("hold")])
         retiring = {name for name, settings in self._settings.items() if settings.get("retire")}
         nodes = tuple(node.model_copy(update={"retire": node.name in retiring}) for node in topology.nodes)
@@ -128,10 +134,15 @@ class OwnStack:
             topology=topology.model_copy(update={"nodes": nodes}).without_inactive_nodes(),
             deployed=self.edit_state(read_state(self._resources)),
         )
+        self.held = current_program().machines
         self.result = run_blocking(steps.run())
 
     def _declare(self, node, *, name=None, pool=False, has_alias=False, delete_before_replace=None, **inputs):
-        """``disk`` and ``volume`` come from other resources. ``boots`` is the input with the image of ``talos``."""
+        """``disk`` and ``volume`` come from other resources. ``boots`` is the input with the image of ``talos``.
+
+        ``after`` is the node whose machine this one depends on. An ``address`` may be a function of the machine.
+        """
+        after = self._declared.get(inputs.pop("after", None))
         for key in ("address", "hold", "retire"):  # keys of the node
             inputs.pop(key, None)
         for key in inputs.keys() & {"disk", "volume"}:
@@ -144,6 +155,8 @@ class OwnStack:
             parent=self._pool if pool else None,
             aliases=[pulumi.Alias(parent=None)] if has_alias else None,
             delete_before_replace=delete_before_replace,
+            depends_on=after,
+            ignore_changes=inputs.pop("ignored", None),
         )
         return pulumi.CustomResource(_SERVER, name or node, {"node": node, **inputs}, ts.machine_options(opts))
 
@@ -182,7 +195,11 @@ class OwnStack:
             return self._create(urn, declared)
         if inputs != old["inputs"]:
             self._call("before_update", urn, old_inputs=old["inputs"], new_inputs=inputs)
-            self._record("update", inputs)
+            try:
+                self._record("update", inputs)
+            except OperationError:
+                self._call("on_error", urn)
+                raise
             if not self._is_preview:
                 old["inputs"] = inputs
                 self._call("after_update", urn)
@@ -205,7 +222,8 @@ class OwnStack:
     def _call(self, kind, urn, **values):
         (hook,) = getattr(self._hooks, kind)
         arguments = pulumi.ResourceHookArgs(urn, "", urn_name(urn), _SERVER, **values)
-        asyncio.run_coroutine_threadsafe(hook.callback(arguments), self._loop).result()
+        is_retried = asyncio.run_coroutine_threadsafe(hook.callback(arguments), self._loop).result()
+        assert is_retried is False
 
 
 def _with_ignored(inputs, old, paths):

@@ -179,7 +179,9 @@ async def test_existing_binding_is_kept_and_any_other_rejection_fails(status, mo
     else:
         with pytest.raises(KubernetesError):
             await binding
-    api.post.assert_awaited_once()
+    ((path, sent),) = (call.args for call in api.post.await_args_list)
+    assert path.endswith("/clusterrolebindings") and sent["roleRef"]["name"] == "cluster-admin"
+    assert [(subject["kind"], subject["name"]) for subject in sent["subjects"]] == [("Group", "kubeadm:cluster-admins")]
 
 
 def secret_files(changes=None):
@@ -251,6 +253,13 @@ def test_update_generates_no_cas_in_place_of_unknown_ones():
 )
 def test_invalid_pki_is_rejected_without_showing_a_key(files, problem):
     assert problem in rejection(lambda: own_cluster(files()))
+
+
+def test_invalid_file_in_the_folder_of_a_stack_file_is_rejected_by_name(tmp_path):
+    fake_pki.write(pki() | {"etcd/ca.key": pki()["ca.key"]}, tmp_path)
+    stack = STACK | {"secrets": {"importFrom": str(tmp_path)}}
+    error = rejection(lambda: Cluster("mine", ClusterArgs(stack)))
+    assert "etcd/ca.crt" in error and "does not match its private key" in error
 
 
 def test_two_sources_are_rejected():

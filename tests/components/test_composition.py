@@ -3,14 +3,18 @@
 import ast
 import inspect
 import textwrap
+from functools import cache
+from unittest.mock import Mock
 
 import pulumi
 import pytest
 from talos_stacks.components.state.migrations import StateReader
+from talos_stacks.components.update.own_parts import check_own_parts
 
 import talos_stacks as ts
 from talos_stacks.core import tokens
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.migration.kubeadm.pki import pack
 from talos_stacks.state import StateIndex
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
@@ -18,8 +22,10 @@ from tests.components.library_guide import snippet
 from tests.components.mocked import run_program
 from tests.components.transforms.support import STACKS, preview
 from tests.e2e.support.small import small_cluster
+from tests.migration.kubeadm import fake_pki
 
 TOPOLOGY = small_cluster("bare-metal")
+pki = cache(fake_pki.pki)
 
 
 def shape(requests):
@@ -92,16 +98,48 @@ def test_composition_that_would_lose_a_guard_is_rejected(compose, message):
         composed(compose)
 
 
-def with_own_parts():
+def with_own_parts(topology=TOPOLOGY):
     secrets = ts.MachineSecrets("mine", ts.MachineSecretsArgs.from_topology(TOPOLOGY))
     images = ts.BootImages("mine", ts.BootImagesArgs.from_topology(TOPOLOGY))
-    ts.Cluster("main", ts.ClusterArgs(TOPOLOGY, secrets=secrets, images=images))
+    ts.Cluster("main", ts.ClusterArgs(topology, secrets=secrets, images=images))
 
 
 def test_own_parts_take_the_place_of_the_clusters():
     requests = run_program(with_own_parts, preview=True).requests
     assert [name for kind, name in requests if kind in ("Secrets", "BootImages")] == ["mine", "mine"]
     assert [urn.rpartition("$")[2] for urn in requests["Cluster", "main"].dependencies] == [f"{tokens.SECRETS}::mine"]
+
+
+IMPORTING = TOPOLOGY | {"secrets": {"importFrom": "machineSecrets"}}
+OTHER_FACTORY = TOPOLOGY | {"imageFactory": "https://factory.example.net"}
+
+
+@pytest.mark.parametrize("has_output", [False, True])
+@pytest.mark.parametrize(
+    ("topology", "message"),
+    [
+        (IMPORTING, "MachineSecrets: are generated, but the topology has secrets.importFrom"),
+        (OTHER_FACTORY, "but imageFactory is https://factory.example.net"),
+    ],
+    ids=["secrets", "images"],
+)
+def test_own_part_for_another_topology_is_rejected_before_any_node(topology, message, has_output):
+    def program():
+        address = TOPOLOGY["nodes"][1]["address"]
+        worker = TOPOLOGY["nodes"][1] | {"address": pulumi.Output.from_input(address) if has_output else address}
+        with_own_parts(topology | {"nodes": [TOPOLOGY["nodes"][0], worker]})
+
+    with pytest.raises(pulumi.RunError, match=message):
+        run_program(program, preview=True, secrets={"talos-stacks:machineSecrets": pack(pki())})
+
+
+def test_own_secrets_of_a_migration_must_reach_the_kubeadm_machines():
+    plan = Mock(secrets_source=Mock(path="pki"))
+    secrets = Mock(_args=Mock(source=plan.secrets_source, kubeadm_access=True))
+    check_own_parts(plan, secrets, None)
+    secrets._args.kubeadm_access = False
+    with pytest.raises(pulumi.RunError, match="give no access to the machines in the section `kubeadm`"):
+        check_own_parts(plan, secrets, None)
 
 
 def test_deployed_nodes_get_no_other_secrets(monkeypatch):

@@ -1,13 +1,16 @@
 """Machines that a program creates with another provider. e2e/test_own_machines.py has the real Pulumi."""
 
+import asyncio
 from dataclasses import replace
+from functools import cache, partial
 from types import SimpleNamespace
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
 from talos_stacks.components.inputs import plan as planning
-from talos_stacks.components.rollout.dependencies import ReplacementOrder
+from talos_stacks.components.relay.trust import NodeTrust
+from talos_stacks.components.rollout.dependencies import NodeOrder, ReplacementOrder
 from talos_stacks.components.rollout.hooks import Rollout
 from talos_stacks.components.runtime.registry import ProgramRegistry
 from talos_stacks.components.state.migrations import StateReader
@@ -19,12 +22,16 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.address_move.spec import pending_moves
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.machine_changes import DEFAULTS
 from talos_stacks.state.update_records import BegunUpdate, Targets
+from talos_stacks.topology import load
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 from tests.components.mocked import run_program
 from tests.components.own_machines import CONTROL_PLANE, FIRST, SECOND, OwnStack
+from tests.e2e.support.kubeadm import migration_topology
 from tests.e2e.support.small import small_cluster
+from tests.reports import reported, request_report
 from tests.versions import DEFAULT, NEXT_TALOS_PATCH
 
 ALL_MODES = pytest.mark.parametrize("preview", [True, False], ids=["preview", "update"])
@@ -69,6 +76,44 @@ def test_machine_follows_the_state_and_its_membership_follows_it():
 def test_machine_that_cannot_be_gated_is_rejected(create, message):
     with pytest.raises(pulumi.RunError, match=message):
         preview(create)
+
+
+def test_two_nodes_cannot_share_a_machine():
+    create_once = cache(server)
+    with pytest.raises(pulumi.RunError, match="is also the machine of another node"):
+        preview(lambda _: create_once("shared"))
+
+
+def test_entry_with_a_count_cannot_have_a_machine():
+    def program():
+        topology = small_cluster("bare-metal")
+        topology["nodes"][1] |= {"machine": server("worker"), "count": 2}
+        ts.Cluster("main", ts.ClusterArgs(topology))
+
+    with pytest.raises(pulumi.RunError, match="give each node an entry without `count`"):
+        run_program(program, preview=True)
+
+
+@pytest.mark.parametrize("topology", [small_cluster("proxmox"), migration_topology()], ids=["proxmox", "kubeadm"])
+def test_machine_needs_bare_metal_and_no_migration(topology):
+    machine = Mock(pulumi_resource_name="server")
+    given = SimpleNamespace(machines={topology["nodes"][0]["name"]: machine})
+    with pytest.raises(pulumi.RunError, match="needs the platform bare-metal, and no section `kubeadm`"):
+        own_parts.check_machines(given, None, load(topology), DeployedState())
+
+
+def test_child_of_a_machine_is_not_held():
+    def create(name):
+        machine = server(name)
+        pulumi.CustomResource("any:index:Volume", name, {}, pulumi.ResourceOptions(parent=machine))
+        return machine
+
+    assert not preview(create)["Volume", "small-worker"].hooks.before_update
+
+
+def test_new_machine_keeps_the_options_of_the_program():
+    machine = preview(partial(server, delete_before_replace=True, ignore_changes=["image"]))["Server", "small-worker"]
+    assert machine.deleteBeforeReplace and list(machine.ignoreChanges) == ["image"]
 
 
 def test_held_machine_does_not_hang_a_program_that_ends_early():
@@ -197,7 +242,7 @@ def test_unfinished_replacement_continues_only_if_it_is_named_again(stack, is_re
 def test_alias_keeps_a_machine_under_a_new_parent(stack):
     stack.change(FIRST, pool=True, has_alias=True, delete_before_replace=True)
     assert stack.run() == ""
-    assert stack.events == [] and not stack.result.new_machines
+    assert stack.events == stack.notes == [] and not stack.result.new_machines
 
 
 def test_nodes_cannot_swap_their_machines(stack):
@@ -294,6 +339,143 @@ def test_updated_machine_is_drained_first_and_confirmed_last(stack):
     assert stack.run() == "web has lost a pod"
 
 
+def test_failed_update_is_passed_to_the_gates(stack):
+    stack.change(FIRST, size="large")
+    stack.failing = {FIRST}
+    assert "its machine has failed" in stack.run()
+    assert stack.events == [f"drain {FIRST}", f"update {FIRST}", f"stop {FIRST}"]
+
+
+def test_machine_is_not_updated_if_its_gates_fail(stack):
+    stack.change(FIRST, size="large")
+    stack.gates.begin.side_effect = OperationError("the drain is blocked")
+    assert "the drain is blocked" in stack.run()
+    assert stack.events == []
+
+
+@pytest.mark.parametrize("is_failing", [False, True])
+@pytest.mark.parametrize("state", [{"is_bootstrapped": False}, {"reset_nodes": {FIRST}}], ids=["new cluster", "reset"])
+def test_machine_whose_node_does_not_run_passes_no_gate(stack, state, is_failing):
+    stack.change(FIRST, size="large")
+    stack.edit_state = lambda it: replace(it, **state)
+    stack.failing = {FIRST} if is_failing else set()
+    assert bool(stack.run()) is is_failing
+    assert stack.events == [f"update {FIRST}"]
+    asked = [node.name for call in stack.gates.find_unhealthy.call_args_list for node in call.args[0]]
+    assert FIRST not in asked and stack.create_gates.called is ("reset_nodes" in state)
+
+
+def test_preview_announces_a_drain_and_contacts_no_node(stack, tmp_path, monkeypatch):
+    request_report(tmp_path, monkeypatch)
+    stack.change(FIRST, size="large")
+    assert stack.run(preview=True) == ""
+    assert list(reported().machine_updates) == [FIRST]
+    assert not stack.create_gates.called and not stack.held.has_changed
+    assert stack.run() == "" and stack.held.has_changed
+
+
+def test_unhealthy_node_gets_its_change_first(stack, monkeypatch):
+    monkeypatch.setattr(own_parts, "HEAD_START", None)
+    stack.gates.find_unhealthy.return_value = {SECOND}
+    stack.change(FIRST, SECOND, size="large")
+    assert stack.run() == ""
+    assert stack.events == [f"{step} {name}" for name in (SECOND, FIRST) for step in ("drain", "update", "wait")]
+    assert list(stack.releases.values())[:2] == [0, 0]
+
+
+def test_unhealthy_node_does_not_hold_back_a_machine_that_its_own_depends_on(stack, monkeypatch):
+    monkeypatch.setattr(own_parts, "HEAD_START", 0)
+    stack.gates.find_unhealthy.return_value = {SECOND}
+    stack.change(FIRST, SECOND, size="large")
+    stack.change(SECOND, after=FIRST)
+    assert stack.run() == ""
+    assert [event for event in stack.events if "update" in event] == [f"update {FIRST}", f"update {SECOND}"]
+
+
+@pytest.mark.parametrize("key", ["hold", "retire"])
+def test_machine_of_a_frozen_node_is_not_updated(stack, key):
+    stack.change(FIRST, size="large", **{key: True})
+    assert f"has `{key}`, but its machine would be updated" in stack.run()
+    assert stack.events == []
+
+
+def test_gates_do_not_wait_for_a_machine_that_was_deleted(stack):
+    stack.change(FIRST, delete_before_replace=True)
+    assert stack.run(replace=[FIRST]) == ""
+    assert stack.create_gates.call_args.args[-1] == {FIRST}
+
+
+def test_machine_of_a_node_that_has_left_is_replaced_without_being_named(stack):
+    stack.change(FIRST, image="second", hold=True)
+    stack.memberships[FIRST]["pendingReplacement"] = True
+    assert stack.run() == ""
+    assert stack.events == [f"create {FIRST}"] and stack.result.lost_machines == {FIRST}
+
+
+def test_new_node_cannot_take_the_machine_of_another(stack):
+    stack.change(FIRST, name="other")
+    stack.change(SECOND, name=FIRST, size="large")
+    stack.memberships[SECOND]["type"] = "any:index:Other"
+    assert f"is the machine that runs {FIRST}" in stack.run(preview=True)
+
+
+def test_preview_finds_a_kept_address_in_an_output_of_the_machine(stack):
+    stack.change(FIRST, address=lambda machine: machine.urn.apply(lambda _: asyncio.sleep(0.01, "127.0.10.21")))
+    assert stack.run(preview=True) == ""
+    assert "keeps its address" in stack.run(preview=True, replace=[FIRST])
+
+
+def test_machine_that_is_deleted_first_may_keep_the_address_of_the_endpoint(stack):
+    stack.change(CONTROL_PLANE, address="127.0.10.5", delete_before_replace=True)
+    stack.edit_state = lambda state: replace(state, member_addresses={CONTROL_PLANE: "127.0.10.5"})
+    assert stack.run(replace=[CONTROL_PLANE]) == ""
+    assert stack.events == [f"delete {CONTROL_PLANE}", f"create {CONTROL_PLANE}"]
+
+
+def test_machine_that_is_gone_may_get_its_address_again(stack):
+    stack.change(FIRST, address="127.0.10.21")
+    stack.lose(FIRST)
+    assert stack.run() == ""
+    assert stack.events == [f"create {FIRST}"]
+
+
+def test_unnamed_replacement_of_a_resumed_update_fails_its_preview(stack):
+    assert stack.run(replace=[FIRST]) == ""
+    assert "an unfinished update has created a new machine" in stack.run(preview=True)
+
+
+def test_first_link_to_a_machine_replaces_nothing(stack):
+    stack.memberships[FIRST] |= {"inputs": {}, "outputs": {"node": FIRST}, "replaceWith": []}
+    assert stack.run() == ""
+    assert stack.events == [] and not stack.result.new_machines
+
+
+def test_tainted_membership_names_its_node(stack):
+    stack.change(FIRST, image="second")
+    stack.memberships[FIRST]["taint"] = True
+    assert stack.run() == ""
+    assert stack.events == [f"create {FIRST}"]
+
+
+def test_input_that_was_removed_waits_for_the_update_after_a_replacement(stack):
+    stack.change(SECOND, size=None)
+    assert stack.run(replace=[FIRST]) == ""
+    assert stack.events == [f"create {FIRST}"]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_harmless"),
+    [
+        ({"size": 1}, {"size": 1, "tags": ["a"], DEFAULTS: ["tags"]}, True),
+        ({"size": 1}, {"size": 1}, False),  # The provider has found a difference that the inputs do not show.
+        (None, {"tags": ["a"]}, False),
+        ({"tags": ["a"]}, None, True),
+    ],
+)
+def test_update_stops_no_machine_only_if_it_is_known_to_change_labels(old, new, is_harmless):
+    assert own_parts._changes_only_labels(SimpleNamespace(old_inputs=old, new_inputs=new)) is is_harmless
+
+
 def only_control_plane(state):
     return replace(state, nodes={CONTROL_PLANE: state.nodes[CONTROL_PLANE]})
 
@@ -343,6 +525,24 @@ async def test_configured_machine_is_no_successor():
         await Rollout.check_new_machine(rollout, lab_plan().topology.workers[0])
 
 
+async def test_successor_must_fit_its_config():
+    rollout, node = AsyncMock(), lab_plan().topology.workers[0]
+    await Rollout.check_new_machine(rollout, node)
+    rollout._gates.hardware.check.assert_awaited_once_with(node, is_new=True)
+
+
+@pytest.mark.parametrize("is_lost", [False, True])
+async def test_old_machine_leaves_only_after_the_checks_of_its_successor_and_of_the_drains(is_lost, monkeypatch):
+    monkeypatch.setattr(pulumi.Output, "from_input", lambda coroutine: coroutine)
+    monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: False)
+    plan, lost = lab_plan(), {CONTROL_PLANE} if is_lost else set()
+    state = replace(read_state(deployed_resources(plan)), new_machines={CONTROL_PLANE}, lost_machines=lost)
+    rollout = AsyncMock(registry=SimpleNamespace(machines={CONTROL_PLANE: Mock(resources=[Mock()])}))
+    await NodeOrder(plan, rollout, state, {CONTROL_PLANE}).membership_dependencies(plan.topology.node(CONTROL_PLANE))
+    checks = [name for name, _, _ in rollout.mock_calls if name.startswith("check_")]
+    assert checks == [*(() if is_lost else ("check_new_machine",)), "check_drains"]
+
+
 async def test_failed_step_keeps_the_old_machines(monkeypatch):
     monkeypatch.setattr(pulumi.Output, "from_input", lambda coroutine: coroutine)
     monkeypatch.setattr(pulumi.runtime, "is_dry_run", lambda: False)
@@ -364,5 +564,6 @@ async def test_blank_successor_does_not_make_its_node_count_as_down():
     probe.find_unhealthy.return_value = frozenset()
     order = ReplacementOrder(topology, SimpleNamespace(probe=probe), state, state.new_machines)
     assert not await order.is_down(topology.node("lab-worker-01"))
+    assert NodeTrust(topology, state).replaced == state.new_machines
     assert not pending_moves(topology, state)
     assert [(str(it.address), it.retire) for it in state.old_control_planes(topology)] == [("127.0.10.11", True)]

@@ -130,7 +130,7 @@ async def test_only_workers_join_while_a_member_is_down(memory, topology):
     memory["master-3"].power_off()
     gates = gates_of(memory, topology)
     await gates.wait_until_can_join(topology.workers[0])
-    with pytest.raises(NotReady, match="master-3"):
+    with pytest.raises(NotReady, match=r"master-3 is not up.*`etcdctl member remove \w+`"):
         await gates.wait_until_can_join(topology.controlplanes[0])
 
 
