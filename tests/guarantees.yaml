@@ -57,11 +57,10 @@ Updates:
       - cli/test_identity.py::test_machine_is_checked_again_after_the_question
       - cli/test_destroy.py::test_machines_of_a_refused_import_are_left_alone
       - cli/node_commands/test_questions.py::test_machine_that_is_swapped_during_the_question_is_not_erased
-    later:
-      - careless/test_matrix.py::test_sample
-      - careless/test_matrix.py::test_all
-      - careless/vms/test_matrix.py::test_with_a_worker
-      - careless/vms/test_program.py::test_all
+      - cli/node_commands/test_mistakes.py::test_state_contradicts_the_stack_file
+      - cli/node_commands/test_mistakes.py::test_node_of_another_cluster_at_the_address_is_left_alone
+      - components/rollout/test_restore_drill.py::test_running_machines_stop_the_first_update
+      - search/vms/test_program.py::test_edit_harms_no_vm_and_no_disk
   - text: A rehearsal reaches no real machine.
     every_run:
       - simulator/simulation/test_namespace.py::test_every_address_is_local_and_nothing_leaves_the_namespace
@@ -169,15 +168,11 @@ Updates:
       - e2e/test_revert.py::test_plain_pulumi_undoes_a_killed_update
   - text: Whichever remote call fails, an operation and its repetition either have their effect or say that they have not.
     every_run:
-      - sweep/test_sweep.py::test_sample_of_failed_calls_is_never_a_false_success
-      - sweep/test_table.py::test_every_function_with_a_changing_call_is_reached_by_an_operation
-    later:
-      - sweep/test_sweep.py::test_failed_call_is_never_a_false_success
+      - search/memory/test_calls.py::test_failed_change_is_never_a_false_success
+      - search/memory/test_calls.py::test_every_function_with_a_changing_call_is_reached_by_an_operation
   - text: A change that breaks a kubelet, an API server or a pull fails again when it is repeated. Its revert and its correction finish.
     every_run:
-      - sweep/test_sweep.py::test_bad_change_fails_again_and_its_remedy_finishes
-    later:
-      - sweep/test_sweep.py::test_failed_call_neither_hides_a_bad_change_nor_blocks_its_remedy
+      - search/memory/test_calls.py::test_bad_change_fails_again_and_its_remedy_finishes
   - text: A pull request's preview opens no gateway port.
     every_run:
       - cli/test_ports_for_plans.py::test_preview_of_a_pull_request_opens_no_port_but_that_of_a_plan_does
@@ -428,19 +423,19 @@ Data:
   - text: When an update succeeds, every workload that had a pod on a changed node is still back.
     every_run:
       - components/rollout/test_workload_promises.py::test_crash_after_the_last_node_fails_the_update_and_its_repetition
-      - promises/test_promises.py::test_no_example_breaks_a_promise
+      - search/workloads/test_promises.py::test_no_example_breaks_a_promise
   - text: While a workload lacks pods that it had before, a node goes down only if that may be the repair.
     every_run:
-      - decision/test_states.py::test_no_state_breaks_a_promise
+      - lifecycle/workload/test_decision.py::test_node_changes_only_if_that_may_be_the_repair
       - components/rollout/test_workload_promises.py::test_late_crash_stops_the_rollout_and_its_repetition
-      - promises/test_promises.py::test_no_example_breaks_a_promise
+      - search/workloads/test_promises.py::test_no_example_breaks_a_promise
   - text: After a workload has failed, a revert has a next step, and starts with the nodes on which pods are stuck.
     every_run:
-      - decision/test_states.py::test_no_state_breaks_a_promise
-      - promises/test_promises.py::test_known_scenario_keeps_the_promises
+      - search/workloads/test_promises.py::test_grid_keeps_the_promises
+      - search/workloads/test_promises.py::test_known_scenario_keeps_the_promises
       - components/rollout/test_workload_promises.py::test_revert_starts_with_the_node_on_which_pods_are_stuck
       - components/rollout/test_workload_promises.py::test_revert_reaches_every_changed_node_although_it_repairs_nothing
-      - promises/test_promises.py::test_no_example_breaks_a_promise
+      - search/workloads/test_promises.py::test_no_example_breaks_a_promise
   - text: A drain respects disruption budgets.
     every_run:
       - lifecycle/node/test_outage.py::test_budget_protects_a_ready_node_that_talos_calls_unready

@@ -1,11 +1,10 @@
 """Compare our machinery package with Talos's Go library: identical output, acceptance and validation results."""
 
 import json
-import os
-import random
 import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import pytest
@@ -13,16 +12,11 @@ import yaml
 
 from tests.oracle import corpus, structure
 from tests.oracle.compare import Difference, GenerateCase, ParseCase, differences
+from tests.search.seeds import cases
 
 pytestmark = pytest.mark.needs("talos-library")
 
 LISTED: list[dict[str, Any]] = yaml.safe_load((Path(__file__).parent / "differences.yaml").read_text(encoding="utf-8"))
-SEED = 66
-COUNT = 1500
-MERGE_COUNT = 400
-STEP = 20
-FUZZ_COUNT = int(os.environ.get("FUZZ_ORACLE") or 0)
-"""The number of new random patches that `make fuzz-oracle` requests."""
 _MAX_REPORTED = 20
 
 RecordProperty = Callable[[str, object], None]
@@ -73,18 +67,19 @@ def test_encryption_modes_match_the_library(record_property: RecordProperty) -> 
     compare(corpus.encryption_cases(), record_property)
 
 
-def test_random_patches_match_the_library(record_property: RecordProperty) -> None:
-    seed, count = (random.randrange(1 << 32), FUZZ_COUNT) if FUZZ_COUNT else (SEED, COUNT)
-    compare(corpus.random_cases(seed, count), record_property)
+@cases(every_submission=1, release=6)
+def test_random_patches_match_the_library(dice: Random, record_property: RecordProperty) -> None:
+    compare(corpus.random_cases(dice.getrandbits(32), 700), record_property)
 
 
-def test_merged_documents_match_the_library(record_property: RecordProperty) -> None:
-    seed, count = (random.randrange(1 << 32), FUZZ_COUNT) if FUZZ_COUNT else (SEED, MERGE_COUNT)
-    compare(corpus.merge_cases(seed, count), record_property)
+@cases(every_submission=1, release=6)
+def test_merged_documents_match_the_library(dice: Random, record_property: RecordProperty) -> None:
+    compare(corpus.merge_cases(dice.getrandbits(32), 400), record_property)
 
 
-def test_yaml_url_and_cel_edge_cases_match_the_library(record_property: RecordProperty) -> None:
-    compare(corpus.edge_cases(1 if FUZZ_COUNT else STEP), record_property)
+@pytest.mark.parametrize("step", [20, pytest.param(1, marks=pytest.mark.search)])
+def test_yaml_url_and_cel_edge_cases_match_the_library(step: int, record_property: RecordProperty) -> None:
+    compare(corpus.edge_cases(step), record_property)
 
 
 @pytest.mark.parametrize("minor", structure.TABLES)

@@ -1,12 +1,18 @@
 """The suite's settings and guards. No test here opens a connection."""
 
+import io
+from unittest.mock import AsyncMock
+
 import httpx
 import pytest
 import yaml
 
+from tests.cli.updates import Keyboard
 from tests.e2e.support.probing import Probes
 from tests.e2e.support.rehearsal import CHECKOUT
+from tests.real import __main__ as suite
 from tests.real.availability import expect_one_down_at_most
+from tests.real.cluster import Cluster
 from tests.real.expectations import StepError
 from tests.real.project import Project
 from tests.real.settings import CONTROL_PLANES, OPTIONAL, REQUIRED, SettingsError, read_settings
@@ -177,3 +183,49 @@ def test_scheduled_workflow_has_valid_settings_with_every_real_part():
 def test_manual_lists_every_variable_and_step():
     manual = (CHECKOUT / "tests/real/README.md").read_text()
     assert [name for name in (*REQUIRED, *OPTIONAL, *STEPS, IMAGE, NODE_PORT) if f"`{name}`" not in manual] == []
+
+
+@pytest.fixture
+def steps(monkeypatch, tmp_path):
+    """The steps of a suite whose machines are in maintenance mode. Neither they nor its preparation do anything."""
+    for name, value in (VALID | {"REAL_FOLDER": str(tmp_path)}).items():
+        monkeypatch.setenv(name, value)
+    steps = {name: AsyncMock(return_value="") for name in STEPS}
+    monkeypatch.setattr(suite, "STEPS", steps)
+    monkeypatch.setattr(suite, "_prepare", AsyncMock())
+    monkeypatch.setattr(Cluster, "maintenance_error", AsyncMock(return_value=""))
+    return steps
+
+
+def taken(steps):
+    return [name for name, step in steps.items() if step.called]
+
+
+@pytest.mark.parametrize(
+    ("stdin", "reason"), [(io.StringIO("erase\n"), "REAL_ERASE=yes"), (Keyboard("yes\n"), "Not con")]
+)
+def test_nothing_changes_without_confirmation(steps, monkeypatch, capsys, stdin, reason):
+    monkeypatch.setattr("sys.stdin", stdin)
+    assert (suite.main(), taken(steps), suite._prepare.called) == (2, [], False)
+    out, err = capsys.readouterr()
+    assert reason in err and all(address in out for address in settings().addresses.values())
+
+
+def test_new_run_rejects_configured_machines(steps, monkeypatch, capsys):
+    monkeypatch.setenv("REAL_ERASE", "yes")
+    Cluster.maintenance_error.return_value = "it is not in maintenance mode"
+    assert (suite.main(), taken(steps)) == (2, []) and "not in maintenance mode" in capsys.readouterr().err
+
+
+def test_confirmed_run_stops_after_the_named_step_and_records_nothing(steps, monkeypatch, capsys):
+    monkeypatch.setattr("sys.stdin", Keyboard("erase\n"))
+    monkeypatch.setenv("REAL_UNTIL", "patch")
+    assert (suite.main(), taken(steps)) == (0, ["wrong-install-disk", "first-up", "second-up", "patch"])
+    out = capsys.readouterr().out
+    assert "REAL_RECORD is not set" in out and "REAL_FROM=failed-volume" in out
+
+
+def test_run_stops_at_the_first_failed_step(steps, monkeypatch, capsys):
+    monkeypatch.setenv("REAL_ERASE", "yes")
+    steps["first-up"].side_effect = StepError("no Node is ready")
+    assert (suite.main(), taken(steps)[-1]) == (1, "first-up") and "REAL_FROM=first-up" in capsys.readouterr().out

@@ -1,7 +1,6 @@
 """Decide whether a node may go down now, from the missing workloads, the changed nodes and one look at the node.
 
-While a workload is missing pods, a node changes only if that may be the repair. tests/decision enumerates the
-states that these rules can reach.
+While a workload is missing pods, a node changes only if that may be the repair.
 """
 
 from collections.abc import Collection, Mapping, Sequence

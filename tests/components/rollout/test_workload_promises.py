@@ -1,4 +1,4 @@
-"""The three promises of the workload check, through the hooks of an update. tests/promises searches for more cases."""
+"""The three promises of the workload check, through the hooks of an update. tests/search/workloads has more cases."""
 
 import json
 from functools import partial

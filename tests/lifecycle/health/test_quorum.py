@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from hypothesis import event, given
+from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
 from talos_stacks.clients.talos.models import EtcdMember
@@ -15,7 +15,6 @@ from talos_stacks.lifecycle.health.members import NodeView
 from talos_stacks.lifecycle.health.quorum import Decision, MemberOperation
 from talos_stacks.simulator.journal import Journal
 from talos_stacks.simulator.machine.invariants import Invariants
-from tests.fuzz.profile import examples
 
 pytestmark = pytest.mark.slow
 
@@ -120,7 +119,7 @@ def decide(step: MemberOperation, name: str, state: State, accept: bool = False)
     return quorum.check_quorum(step, name, views(state), accept_loss=accept)
 
 
-@examples(2000)
+@settings(max_examples=2000)
 @given(states(), st.sampled_from(list(MemberOperation)), st.integers(0, 5), st.booleans())
 def test_check_matches_model_and_never_violates_invariants(
     state: State, step: MemberOperation, index: int, accept: bool

@@ -1,1 +1,0 @@
-"""A careless operator: every command that changes something, crossed with ordinary mistakes."""

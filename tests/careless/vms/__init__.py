@@ -1,1 +1,0 @@
-"""The careless operator on Proxmox VE."""

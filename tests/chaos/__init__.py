@@ -1,1 +1,0 @@
-"""Random changes, faults and kills on a simulated cluster: ``make chaos``."""

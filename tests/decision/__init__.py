@@ -1,1 +1,0 @@
-"""Enumerate the states of a rollout that fails, and of the attempts that follow."""

@@ -1,0 +1,1 @@
+"""Random topologies, patches and stack files, which Hypothesis draws."""
