@@ -74,10 +74,10 @@ class MemoryCluster(CallLog):
         """Return the reported lines of one EventKind."""
         return [line for line in self.lines if ProgressEvent.parse(line).kind is kind]
 
-    def add(self, name, role, address=None, **fields):
+    def add(self, name, role, address=None, kind=Machine, **fields):
         """Add a healthy "controlplane" or "worker". With ``has_talos=False`` it is a kubeadm machine."""
         address = str(address or f"192.0.2.{len(self.machines) + 1}")
-        machine = Machine(self, name=name, address=address, role=role, **({"hostname": name} | fields))
+        machine = kind(self, name=name, address=address, role=role, **({"hostname": name} | fields))
         self.machines[name] = machine
         self.kubernetes.register(machine)
         if machine.is_control_plane:

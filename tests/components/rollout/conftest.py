@@ -1,5 +1,7 @@
 """Fixtures for the rollout tests."""
 
+from dataclasses import replace
+from functools import cache
 from unittest.mock import AsyncMock
 
 import pulumi
@@ -38,3 +40,40 @@ async def stack(empty_memory, hooks_without_engine, monkeypatch, tmp_path):
     for level, messages in stack.log.items():
         monkeypatch.setattr(pulumi.log, level, lambda line, to=messages, **_: to.append(line))
     return stack
+
+
+@pytest.fixture
+def site(stack, monkeypatch):
+    """A bare-metal stack in memory that the test has yet to deploy."""
+    from tests.components.rollout.site import Site
+    from tests.memory_cluster.server import connect_servers
+
+    connect_servers(stack.memory, monkeypatch)
+    # Each poll of these waits costs CPU time.
+    monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 6)
+    monkeypatch.setattr("talos_stacks.lifecycle.rollout.effects.RETRY_SECONDS", 1)
+    return Site(stack.memory, stack.log)
+
+
+@pytest.fixture(scope="session")
+def plan(tmp_path_factory):
+    """Return the plan of a `Commit`, with these fields replaced."""
+    plan_of = cache(lambda commit: commit.plan(tmp_path_factory.mktemp("patches")))
+    return lambda commit, **fields: plan_of(replace(commit, **fields))
+
+
+@pytest.fixture
+def deploy(stack, probe, plan, monkeypatch):
+    """Deploy a `Commit` for whole updates. ``probe`` turns off the gates for hardware, which these machines lack."""
+    from tests.components.rollout.memory_updates import Stack
+
+    def run(commit):
+        deployed = Stack(stack.memory, plan(commit))
+        monkeypatch.setattr("talos_stacks.components.changes.operations.read_deadline", lambda: deployed.deadline)
+        return deployed
+
+    monkeypatch.setattr("talos_stacks.lifecycle.rollout.outcome.EffectCheck", lambda *_: AsyncMock())
+    # The end of an update cancels all its tasks.
+    monkeypatch.setattr("talos_stacks.components.rollout.time_limit.at_end_of_run", lambda _: None)
+    stack.memory.max_calls = 50_000
+    return run

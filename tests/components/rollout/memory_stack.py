@@ -28,14 +28,14 @@ _GIB = 1 << 30
 
 
 @cache
-def _secrets():
+def machine_secrets():
     return generate_secrets("v1.6")  # It needs no RSA key.
 
 
 @cache
 def config_of(role, *patches):
     args = GenerateArgs(
-        CLUSTER_NAME, "https://192.0.2.1:6443", role, _secrets(), "v1.13", patches=patches, runs=VERSION
+        CLUSTER_NAME, "https://192.0.2.1:6443", role, machine_secrets(), "v1.13", patches=patches, runs=VERSION
     )
     return generate_configuration(args)
 

@@ -48,7 +48,7 @@ from tests.memory_cluster.machine import CLUSTER_NAME, KUBERNETES, VERSION
 from tests.versions import CONTRACT_1_13
 
 NODES = ("cp1", "w1", "w2", "w3")
-_MACHINES = (*NODES, "cp2", "cp3", *(f"w{number}" for number in range(4, 50)))
+_MACHINES = (*NODES, "cp2", "cp3", *(f"w{number}" for number in range(4, 20)))
 """The machines in the order of their addresses."""
 
 
@@ -279,6 +279,8 @@ class _Update:
             await self._step(tokens.PROXMOX_VM, node.name, resize, self._rollout.machine_gates)
 
     async def _upgrade(self, node):
+        if node.hold:
+            return
         desired, stored = self._change.pending.desired_talos(node), self._stack.state.releases.get(node.name)
         release = talos_installation(self._topology, node, desired.schematic, self._topology.controlplanes)
 

@@ -3,7 +3,6 @@
 import json
 from copy import deepcopy
 from dataclasses import replace
-from functools import cache
 from unittest.mock import AsyncMock
 
 import pulumi
@@ -40,11 +39,6 @@ def marked(*taints, **labels):
     machine = {"kubelet": {"extraConfig": {"registerWithTaints": entries}}} if taints else {}
     machine |= {"nodeLabels": labels} if labels else {}
     return replace(START, patches=(("worker", json.dumps({"machine": machine})),))
-
-
-@pytest.fixture(scope="module")
-def plan(tmp_path_factory):
-    return cache(lambda commit: commit.plan(tmp_path_factory.mktemp("patches")))
 
 
 @pytest.fixture

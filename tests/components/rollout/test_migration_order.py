@@ -33,7 +33,7 @@ def waits_for(resources: Requests, kind: str, name: str) -> set[str]:
 
 
 def test_each_node_joins_before_the_node_it_replaces_is_removed(stack: Any) -> None:
-    resources = requests(stack)
+    resources = requests(stack, preview=True)
     assert waits_for(resources, "ConfigurationApply", "cp-1") == set()
     assert waits_for(resources, "Departure", "master-1") == {"+cp-1"}
     assert waits_for(resources, "ConfigurationApply", "cp-2") == {"-master-1"}
@@ -43,7 +43,7 @@ def test_each_node_joins_before_the_node_it_replaces_is_removed(stack: Any) -> N
 
 
 def test_node_with_a_reused_address_waits_for_the_removal(stack: Any) -> None:
-    resources = requests(stack)
+    resources = requests(stack, preview=True)
     assert waits_for(resources, "Departure", "node-1.example.net") == {"-master-1", "-master-2"}
     for kind in ("Release", "ConfigurationApply"):
         assert "-node-1.example.net" in waits_for(resources, kind, "worker-1")
@@ -68,7 +68,7 @@ def test_workers_migrate_in_batches(stack: Any) -> None:
         disk = {"serial": f"W{number}"}
         new = {"name": f"worker-{number}", "role": "worker", "address": f"192.168.1.13{number}", "installDisk": disk}
         stack["nodes"].append({**new, "replaces": f"node-{number}"})
-    resources = requests(stack)
+    resources = requests(stack, preview=True)
     control_planes = {"-master-1", "-master-2"}
     assert waits_for(resources, "ConfigurationApply", "worker-2") == control_planes
     assert waits_for(resources, "ConfigurationApply", "worker-3") == {*control_planes, "+worker-1"}
@@ -78,17 +78,17 @@ def test_workers_migrate_in_batches(stack: Any) -> None:
     stack["zones"] = {zone: {} for zone in "abc"}
     for node in stack["nodes"]:
         node["zone"] = {"cp-2": "b", "cp-3": "c", "worker-2": "b"}.get(node["name"], "a")
-    resources = requests(stack)
+    resources = requests(stack, preview=True)
     assert waits_for(resources, "ConfigurationApply", "worker-2") == {*control_planes, "+worker-1"}
     assert "-node-2" in waits_for(resources, "ConfigurationApply", "worker-3")
 
 
 def test_kubeadm_cas_are_provider_secrets_only_during_a_migration(stack: Any) -> None:
-    resources = requests(stack)
+    resources = requests(stack, preview=True)
     machines = MessageToDict(resources["talos-lifecycle", "machines"].object)
     for key in ("etcdCa", "etcdCaKey", "kubernetesCa", "kubernetesCaKey"):
         assert machines[key][SIGNATURE_KEY] == "1b47061264138c4ac30d75fd1eb44270", key
     del stack["kubeadm"]
     for node in stack["nodes"]:
         del node["replaces"]
-    assert "etcdCa" not in requests(stack)["talos-lifecycle", "machines"].object
+    assert "etcdCa" not in requests(stack, preview=True)["talos-lifecycle", "machines"].object

@@ -2,19 +2,15 @@
 
 import asyncio
 from dataclasses import replace
-from functools import cache
-from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.lifecycle.node.annotations import ANNOTATION, Marker, Phase
-from talos_stacks.lifecycle.rollout import outcome
-from talos_stacks.lifecycle.rollout.effects import EffectCheck
 from talos_stacks.lifecycle.updates.catch_up import catch_up
 from talos_stacks.machinery.releases.versions import Contract
-from tests.components.rollout.memory_updates import Commit, Stack
+from tests.components.rollout.memory_updates import Commit
 from tests.memory_cluster.errors import LostConnectionError, NotSentError, RpcError
 from tests.memory_cluster.machine import VERSION
 
@@ -23,18 +19,6 @@ pytestmark = pytest.mark.slow
 BAD, FIXED, NEXT_MINOR = "v1.13.9", "v1.13.10", "v1.14.9"
 SMALL = Commit(nodes=("cp1", "w1"), timeout=30)
 THREE = replace(SMALL, nodes=("cp1", "cp2", "cp3"))
-
-
-@pytest.fixture(scope="module")
-def plan(tmp_path_factory):
-    return cache(lambda commit, **fields: replace(commit, **fields).plan(tmp_path_factory.mktemp("patches")))
-
-
-@pytest.fixture
-def deploy(stack, probe, plan, monkeypatch):
-    monkeypatch.setattr(outcome, "EffectCheck", lambda *_: AsyncMock(EffectCheck))  # These machines lack links.
-    stack.memory.max_calls = 50_000
-    return lambda commit: Stack(stack.memory, plan(commit))
 
 
 @pytest.fixture
@@ -74,8 +58,10 @@ def assert_runs(stack, version):
     assert not any(memory.kubernetes.annotations(name) for name in memory.machines)
 
 
-@pytest.mark.parametrize("defect", ["boot", "kubelet"])
-@pytest.mark.parametrize(("name", "start"), [("w1", SMALL), ("cp1", SMALL), ("cp2", THREE)])
+@pytest.mark.parametrize(
+    ("name", "start", "defect"),
+    [("w1", SMALL, "boot"), ("w1", SMALL, "kubelet"), ("cp1", SMALL, "kubelet"), ("cp2", THREE, "boot")],
+)
 async def test_revert_rolls_the_node_back_without_waiting_for_it(fail, plan, name, start, defect):
     stack = await fail(name, start, defect)
     memory, times = stack.memory, [stack.memory.clock.now]

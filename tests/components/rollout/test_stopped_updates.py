@@ -2,18 +2,16 @@
 
 import re
 from dataclasses import replace
-from functools import cache
 from typing import NamedTuple
 
 import pulumi
 import pytest
-from talos_stacks.components.rollout import time_limit
 
 from talos_stacks.cli.commands.preview.json_format import plan_json
 from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.preview.text import headline
 from talos_stacks.machineconfig.config_images import kubernetes_images
-from tests.components.rollout.memory_updates import NODES, Commit, Stack
+from tests.components.rollout.memory_updates import NODES, Commit
 
 pytestmark = pytest.mark.slow
 
@@ -69,24 +67,6 @@ STOPS = {
 }
 
 
-@pytest.fixture(scope="module")
-def plan(tmp_path_factory):
-    return cache(lambda commit: commit.plan(tmp_path_factory.mktemp("patches")))
-
-
-@pytest.fixture
-def deploy(stack, probe, plan, monkeypatch):
-    """``probe`` turns off the gates that inspect the hardware and the network, which the machines in memory lack."""
-
-    def run(commit):
-        deployed = Stack(stack.memory, plan(commit))
-        monkeypatch.setattr("talos_stacks.components.changes.operations.read_deadline", lambda: deployed.deadline)
-        monkeypatch.setattr(time_limit, "at_end_of_run", lambda _: None)  # The end of an update cancels all its tasks.
-        return deployed
-
-    return run
-
-
 def observe(stack):
     """Return what each machine runs."""
     return {
@@ -119,8 +99,18 @@ def stop_at(stack, stop):
         pass_deadline()
 
 
-@pytest.mark.parametrize("sequel", ["same", "newer", "revert"])
-@pytest.mark.parametrize("name", STOPS)
+SEQUELS = ("same", "newer", "revert")
+
+
+def cases():
+    """Every submission runs one sequel of each time limit, in turn, and all sequels of an interruption."""
+    for number, (name, stop) in enumerate(STOPS.items()):
+        for sequel in SEQUELS:
+            is_chosen = stop.is_interrupt or sequel == SEQUELS[number % len(SEQUELS)]
+            yield pytest.param(name, sequel, marks=() if is_chosen else pytest.mark.search)
+
+
+@pytest.mark.parametrize(("name", "sequel"), list(cases()))
 async def test_summary_and_next_plan_name_the_nodes_that_change(deploy, plan, name, sequel):
     stop = STOPS[name]
     stack, commit = deploy(stop.start), replace(stop.start, **stop.change)

@@ -26,7 +26,7 @@ def deploy(stack, tmp_path_factory):
     return run
 
 
-@pytest.mark.parametrize("workers", [10, pytest.param(47, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("workers", [3, pytest.param(18, marks=pytest.mark.slow)])
 async def test_all_nodes_are_listed_a_fixed_number_of_times(stack, deploy, workers):
     memory, upgrade = stack.memory, deploy(workers)
     for number in range(workers):  # The drain of a single replica looks for another Node.

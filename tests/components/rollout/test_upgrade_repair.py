@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from talos_stacks.machineconfig.config_images import kubernetes_images
-from tests.components.rollout.memory_updates import Commit, Stack
+from tests.components.rollout.memory_updates import Commit
 
 pytestmark = pytest.mark.slow
 
@@ -16,16 +16,6 @@ NETWORK = ("worker", "{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, i
 
 def kubelet_flag(value):
     return ("worker", f"machine: {{kubelet: {{extraArgs: {{provider-id: {value}}}}}}}")
-
-
-@pytest.fixture
-def plan(tmp_path_factory):
-    return lambda commit: commit.plan(tmp_path_factory.mktemp("patches"))
-
-
-@pytest.fixture
-def deploy(stack, probe, plan):
-    return lambda commit: Stack(stack.memory, plan(commit))
 
 
 def images_of(stack, name):
