@@ -22,7 +22,7 @@ RECORDED = Path(__file__).with_name("dynamic")
 FILES = ("plain.txt", "diffing.txt")
 
 
-@pytest.fixture(params=["3.14", pytest.param("3.11", marks=pytest.mark.exhaustive)])
+@pytest.fixture(params=["3.14", pytest.param("3.11", marks=pytest.mark.search)])
 def pulumi(request, tmp_path, monkeypatch):
     """Run Pulumi in a project whose resources that Python has created."""
     monkeypatch.chdir(tmp_path)

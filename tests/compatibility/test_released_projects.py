@@ -31,7 +31,7 @@ def format_1(tmp_path):
 def assert_renders_released_configs(project, stack):
     assert main(["render", "--project", str(project), "--stack", stack, "--no-origins"]) == 0
     files = project.parent.glob(f"final/{stack}/*")
-    # Without a state, a Scaleway node is a new one. e2e/test_released_states.py shows that a deployed one is unchanged.
+    # Without a state, a Scaleway node is a new one. test_released_states.py shows that a deployed one is unchanged.
     texts = {file.stem: file.read_text().replace("/scaleway-installer/", "/nocloud-installer/") for file in files}
     released = {name: list(yaml.safe_load_all(text)) for name, text in texts.items()}
     rendered = project.glob(f"out/{stack}/*/final.yaml")

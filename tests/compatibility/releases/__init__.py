@@ -45,7 +45,17 @@ def since(release):
     return RELEASES[RELEASES.index(release) :]
 
 
+def _archive(release):
+    return ZipFile(Path(__file__).with_name(f"{release}.zip"))
+
+
+def stored_stacks(release):
+    """Return the names of the stacks whose state a release has stored."""
+    with _archive(release) as archive:
+        return sorted(path.stem for path in map(Path, archive.namelist()) if path.match("states/*.json"))
+
+
 def unpack(release, folder):
-    with ZipFile(Path(__file__).with_name(f"{release}.zip")) as archive:
+    with _archive(release) as archive:
         archive.extractall(folder)
     return folder
