@@ -38,6 +38,7 @@ from talos_stacks.state.report import report_file
 from tests.components.platforms.deployment import Deployment
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.sites import KINDS, SECRETS, Site
+from tests.docs.outputs import assert_documented
 from tests.e2e.support.small import small_cluster
 from tests.network import mock_http
 from tests.simulator.scaleway_api import LabApi
@@ -195,13 +196,14 @@ def test_wrapper_stores_the_credential_unless_it_previews(scene, monkeypatch, wo
 
 
 @on("proxmox")
-def test_update_without_a_preview_stores_the_credential(scene, checkout, monkeypatch):
+def test_update_without_a_preview_stores_the_credential(scene, checkout, monkeypatch, capsys):
     scene.replace()
     monkeypatch.setattr(planning, "StackState", Mock())
     planning.plan_update(
         planning.UpdateRequest(read("lab", checkout), "", refresh=True, skip_preview=True), StateIndex()
     )
     assert len(scene.imports) == 1
+    assert_documented("credential-stored", capsys.readouterr().out)
 
 
 @on("openstack", "proxmox")

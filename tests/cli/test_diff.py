@@ -201,7 +201,7 @@ class TestRevisions:
 
 
 class TestRunningNodes:
-    """Compare with fake nodes. tests/e2e does the same in the lab."""
+    """Compare with fake nodes."""
 
     @pytest.fixture
     def machines(self, checkout: Path, fake_nodes: FakeNodes) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""The pipeline script when a command fails. tests/e2e/test_pipelines.py covers the rest."""
+"""The commands that each job of the pipeline script runs, and what it does when one of them fails."""
 
 import shutil
 import subprocess
@@ -102,3 +102,25 @@ def test_named_stack_of_an_organization_gets_its_snapshot(tmp_path: Path) -> Non
     (tmp_path / "Pulumi.east.yaml").touch()
     code, calls, _ = run_script(tmp_path, "echo east", "snapshot", "acme/east")
     assert (code, calls) == (0, ["stacks --with-backup", "etcd snapshot --stack acme/east --output json"])
+
+
+@pytest.mark.parametrize(("code", "expected", "issue"), [(0, 0, ""), (1, 1, "report\n"), (2, 0, "report\n")])
+def test_drift_issue_is_closed_only_without_drift(code: int, expected: int, issue: str, tmp_path: Path) -> None:
+    result, calls, _ = run_script(tmp_path, f'[ "$1" = comment ] || {{ echo report; exit {code}; }}', "drift", "prod")
+    assert (result, calls[-1]) == (expected, "comment drift.md --issue Drift of prod")
+    assert (tmp_path / "drift.md").read_text() == issue
+
+
+@pytest.mark.parametrize(("code", "expected"), [(0, 0), (1, 1), (2, 0)])
+def test_every_preview_is_posted_and_only_a_failed_one_fails_its_job(code: int, expected: int, tmp_path: Path) -> None:
+    result = run_script(tmp_path, f'[ "$1" != preview ] || {{ echo report; exit {code}; }}', "request", "abc", "--all")
+    calls = ["take --yes --comment-for all stacks abc", "preview --all --output markdown", "comment preview.md"]
+    assert result[:2] == (expected, calls) and (tmp_path / "preview.md").read_text() == "report\n"
+
+
+@pytest.mark.parametrize(("command", "code", "passes"), [("check", 2, False), ("diff", 1, False), ("diff", 2, True)])
+def test_request_is_valid_with_differences_but_not_with_findings(command, code, passes, tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("TARGET", "main")
+    result, calls, _ = run_script(tmp_path, f'[ "$1" != {command} ] || exit {code}', "validate")
+    assert (result == 0) is passes and calls[0] == "check --without-secrets --from-rev main"
+    assert calls[1:] == (["render", "diff --from-rev main"] if command == "diff" else [])

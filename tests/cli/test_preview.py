@@ -633,6 +633,17 @@ def test_guide_shows_the_plan_of_a_talos_upgrade(nodes):
     assert_documented("plan-talos-upgrade", shown_plan(nodes, change, talos_upgrades(nodes.texts)))
 
 
+def test_guide_shows_the_preview_of_an_upgrade_of_four_nodes(nodes):
+    file = nodes.checkout / "Pulumi.lab.yaml"
+    content = yaml.safe_load(file.read_text())
+    del nodes.texts[content["config"]["talos-stacks:cluster"]["nodes"].pop()["name"]]
+    file.write_text(yaml.safe_dump(content))
+    state = with_configs(nodes.state(read("lab", nodes.checkout)), nodes.texts)
+    nodes.state = lambda _: state
+    change = {"versions": {"talos": NEXT_TALOS_PATCH}}
+    assert_documented("deploy-preview", shown_plan(nodes, change, talos_upgrades(nodes.texts)))
+
+
 def test_guide_shows_the_plan_of_a_kubernetes_upgrade(nodes):
     old, new = ({"version": version} for version in (KUBERNETES, NEXT_KUBERNETES_PATCH))
     step = PreviewStep("update", "talos-lifecycle", "Kubernetes", "kubernetes", (), old, new)

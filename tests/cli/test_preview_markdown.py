@@ -84,3 +84,8 @@ def test_truncated_error_with_backticks_is_closed() -> None:
 
 def test_stack_name_with_markup_is_shown_as_code() -> None:
     assert parse(Preview("__www.example.net__"))[1] == ["__www.example.net__"]
+
+
+def test_title_of_a_rejected_preview_counts_its_errors():
+    text = "\n".join(markdown.lines(Preview("lab", errors=("network.vip: 10.0.0.1 is outside",))))
+    assert "\n### lab: failed with 1 error\n" in text and "network.vip: 10.0.0.1 is outside" in text

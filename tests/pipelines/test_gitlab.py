@@ -1,4 +1,4 @@
-"""The jobs that GitLab starts for each event, according to gitlab-ci-local. tests/e2e/test_pipelines.py runs them."""
+"""The jobs that GitLab starts for each event, according to gitlab-ci-local."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""The commands with --all, with a fake Pulumi. tests/e2e/test_many_clusters.py runs them on clusters."""
+"""The commands with --all, with a fake Pulumi."""
 
 import json
 import shutil
