@@ -8,6 +8,22 @@ from talos_stacks.core import tokens
 from talos_stacks.state.resource import Resource, StateResource, replace_strings, reveal
 
 
+class _Entries(tuple[Resource, ...]):
+    """Entries that are decoded only once. An update indexes the same ones in dozens of places, some for each node."""
+
+    @cached_property
+    def resources(self) -> tuple[StateResource, ...]:
+        return tuple(map(StateResource.of, self))
+
+    @cached_property
+    def recorded(self) -> Mapping[str, Mapping[str, StateResource]]:
+        recorded: dict[str, dict[str, StateResource]] = {}
+        for resource in self.resources:
+            for key in () if resource.is_superseded else (resource.type, resource.kind):
+                recorded.setdefault(key, {})[resource.name] = resource
+        return recorded
+
+
 class StateIndex:
     """The resources in a state. A query takes a type token, or a kind such as ``Port``.
 
@@ -20,13 +36,9 @@ class StateIndex:
     """
 
     def __init__(self, entries: Iterable[Resource] = ()) -> None:
-        self.entries = tuple(entries)
+        self.entries = entries if isinstance(entries, _Entries) else _Entries(entries)
         """The resources as Pulumi has written them."""
-        self._resources = tuple(map(StateResource.of, self.entries))
-        self._recorded: dict[str, dict[str, StateResource]] = {}
-        for resource in self._resources:
-            for key in () if resource.is_superseded else (resource.type, resource.kind):
-                self._recorded.setdefault(key, {})[resource.name] = resource
+        self._resources, self._recorded = self.entries.resources, self.entries.recorded
 
     @classmethod
     def of_deployment(cls, deployment: Mapping[str, Any]) -> StateIndex:
