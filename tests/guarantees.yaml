@@ -31,8 +31,7 @@ Updates:
   - text: An update runs the inputs that its preview read, or stops.
     every_run:
       - components/runtime/test_confirmed_inputs.py::test_changed_file_is_rejected
-    later:
-      - e2e/test_confirmed_run.py::test_file_saved_after_no_changes_is_not_applied
+      - e2e/test_tutorial.py::test_update_runs_neither_a_file_nor_a_replacement_that_its_plan_has_not_shown
   - text: With `--target` or `--exclude`, the plan shows only the selected steps, each with its own drain.
     every_run:
       - cli/test_preview.py::test_partial_update_shows_only_its_targets_each_with_its_own_drain
@@ -49,8 +48,7 @@ Updates:
       - cli/test_up.py::test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk
       - components/platforms/test_replacements.py::test_machine_and_volumes_are_deleted_only_if_the_plan_listed_them
       - components/platforms/test_erasure_guard.py::test_deletion_that_the_plan_did_not_list_fails_the_program
-    later:
-      - e2e/test_confirmed_run.py::test_replacement_that_the_state_adds_later_needs_a_new_plan
+      - e2e/test_tutorial.py::test_update_runs_neither_a_file_nor_a_replacement_that_its_plan_has_not_shown
   - text: After an ordinary mistake, a command erases only what was named and shown, and changes no other cluster.
     every_run:
       - cli/test_identity.py::test_pending_edit_of_the_target_is_rejected_with_both_values
@@ -155,8 +153,7 @@ Updates:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
       - e2e/test_guarantees.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - lifecycle/talos_upgrade/test_guards.py::test_interrupted_upgrade_resumes_without_repeating_a_step
-    later:
-      - e2e/test_up.py::test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill
+      - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_two_cancellations_and_a_kill
   - text: Reverting the files undoes a failed or killed update.
     every_run:
       - e2e/test_guarantees.py::test_reverted_files_undo_a_killed_update
@@ -219,13 +216,11 @@ Updates:
   - text: No node changes before the Image Factory has its exact schematic.
     every_run:
       - components/test_images.py::test_wrong_id_stops_the_update_before_any_machine
-    later:
-      - e2e/test_exact_text.py::test_nodes_install_the_schematic_with_the_key_that_the_provider_drops
+      - e2e/test_tutorial.py::test_nodes_are_bootstrapped_once_and_have_the_schematic_with_the_key_that_the_provider_drops
   - text: A config converges whatever Unicode form its text has.
     every_run:
       - components/relay/test_endpoints.py::test_config_is_compared_with_the_text_that_the_provider_has_sent
-    later:
-      - e2e/test_exact_text.py::test_held_node_keeps_its_text
+      - e2e/test_tutorial.py::test_text_that_a_refresh_normalizes_is_no_change_even_for_a_held_node
   - text: An installer that cannot be pulled stops the upgrade first.
     every_run:
       - components/rollout/test_prepull.py::test_node_that_cannot_reach_the_registry_stops_the_upgrade
@@ -294,8 +289,7 @@ Updates:
   - text: A failure in one cluster spares the later ones.
     every_run:
       - cli/many_stacks/test_commands.py::test_first_failure_stops_even_unrelated_stacks
-    later:
-      - e2e/test_many_clusters.py::test_fault_in_the_first_cluster_spares_the_others_and_the_same_command_resumes
+      - cli/many_stacks/test_commands.py::test_unhealthy_stack_gets_its_repair_but_holds_back_the_next
   - text: An import changes no node.
     every_run:
       - e2e/test_guarantees.py::test_import_into_another_stack_changes_no_node
@@ -385,8 +379,7 @@ Updates:
       - components/test_outputs.py::test_preview_of_unknown_values_has_all_resources_and_shows_no_substitute
       - components/test_outputs.py::test_preview_contacts_no_substitute
       - components/test_outputs.py::test_update_checks_the_real_values_before_it_registers_a_part
-    later:
-      - e2e/test_outputs.py::test_outputs_wait_in_a_preview_and_are_checked_in_the_update
+      - components/test_outputs.py::test_saved_plan_is_rejected_only_with_unknown_values
 
 Data:
   - text: A drain keeps the last of a workload's ready pods until a replacement is ready.
@@ -762,10 +755,10 @@ Data:
       - components/test_deployed_cluster.py::test_kubernetes_provider_that_has_the_old_endpoint_stops_the_preview
   - text: Plain Pulumi cannot destroy a cluster until its protection is lifted.
     every_run:
-      - e2e/test_bring_up.py::test_pulumi_destroy_is_blocked_and_destroy_command_resets_nodes
       - components/test_options.py::test_only_secrets_and_kubeconfig_of_new_cluster_are_protected
       - engine/test_plain_destroy.py::test_provider_skips_drains_only_in_a_destroy_that_has_passed
       - engine/test_plain_destroy.py::test_one_protected_resource_keeps_the_whole_cluster
+      - e2e/test_tutorial.py::test_pulumi_destroys_the_cluster_only_once_its_protection_is_lifted
   - text: A foundation outlives its clusters.
     every_run:
       - lifecycle/test_foundation_guard.py::test_guard_names_stacks_with_tagged_addresses
@@ -926,8 +919,7 @@ Security:
       - cli/test_erasure_list.py::test_saved_plan_erases_only_what_it_lists
       - cli/test_erasure_list.py::test_plan_of_an_earlier_release_erases_nothing
       - cli/test_erasure_list.py::test_saved_plan_lists_the_erasures_that_its_summary_shows
-    later:
-      - e2e/test_plans.py::test_saved_plan_erases_a_node_only_if_it_lists_that
+      - e2e/test_released_state.py::test_saved_plan_renews_expired_certificates_and_changes_only_the_nodes_that_it_lists
   - text: Only the token's own comments and issues are changed.
     every_run:
       - cli/test_comment.py::test_only_the_tokens_own_comment_is_updated_among_many_others
@@ -1041,8 +1033,7 @@ Security:
   - text: An impostor gets no configured node's config.
     every_run:
       - components/rollout/test_inspection_gates.py::test_machine_at_a_configured_nodes_address_gets_no_dry_run
-    later:
-      - e2e/test_plans.py::test_impostor_gets_no_config_and_evicts_no_node
+      - components/relay/test_server.py::test_impostor_gets_the_config_only_without_the_relay
   - text: An impostor cannot supply the kubeconfig.
     every_run:
       - components/relay/test_server.py::test_impostor_cannot_provide_the_kubeconfig
@@ -1135,8 +1126,7 @@ Security:
   - text: A new Scaleway Instance boots `nocloud`, and an existing one keeps its image and installer.
     every_run:
       - components/platforms/test_scaleway_images.py::test_existing_instances_keep_their_platform_beside_a_new_one
-    later:
-      - e2e/test_released_states.py::test_later_formats_preview_without_changes
+      - compatibility/test_released_states.py::test_stored_stack_has_only_the_known_changes
   - text: On Scaleway, the port for `kubectl` can stay open while the Talos API is closed.
     every_run:
       - engine/ports/test_kubectl_port.py::test_only_an_update_follows_the_stack_file
@@ -1157,8 +1147,7 @@ Security:
     every_run:
       - components/platforms/test_scaleway_user_data.py::test_new_instance_admits_only_the_named_addresses_from_its_first_boot
       - components/platforms/test_scaleway_user_data.py::test_user_data_follows_the_firewall_without_a_reboot_or_replacement
-    later:
-      - e2e/test_new_stacks.py::test_scaleway_node_in_maintenance_mode_admits_no_stranger
+      - engine/ports/test_scaleway_gateway.py::test_forward_to_a_reset_node_is_closed
   - text: A predicted failure stops the update that introduces it, but no update of a cluster that has it, and no revert.
     every_run:
       - state/test_known_findings.py::test_mistake_is_an_error_until_it_is_deployed_or_waived
@@ -1167,8 +1156,7 @@ Security:
   - text: The stack that `new` writes has no warning.
     every_run:
       - cli/test_new.py::test_every_variant_has_no_warning_and_says_where_pods_run
-    later:
-      - e2e/test_new_stacks.py::test_rehearsal_has_no_warning
+      - cli/test_new_guides.py::test_program_has_no_warning
   - text: The first public address or port forward of a stack needs a `firewall`.
     every_run:
       - components/platforms/test_first_exposure.py::test_first_exposure_is_an_error_until_it_is_deployed
@@ -1191,8 +1179,6 @@ The README's promises:
       - cli/test_check.py::test_all_stack_file_errors_are_reported_and_then_all_patch_errors
       - components/test_library.py::test_constructor_raises_all_errors_before_registering
       - e2e/test_guarantees.py::test_deleted_entry_of_a_node_is_rejected_and_erases_nothing
-    later:
-      - e2e/test_invalid_input.py::test_topology_errors_are_reported_together
   - text: '`up` shows which nodes will reboot or be erased'
     every_run:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
@@ -1214,8 +1200,7 @@ The README's promises:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
       - e2e/test_guarantees.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - lifecycle/talos_upgrade/test_guards.py::test_interrupted_upgrade_resumes_without_repeating_a_step
-    later:
-      - e2e/test_up.py::test_upgrade_is_finished_after_a_failure_an_interruption_and_a_kill
+      - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_two_cancellations_and_a_kill
   - text: A rollout stops when an application does not come back, and repeating it takes no further node down.
     every_run:
       - components/rollout/test_workload_check.py::test_path_stops_at_the_first_node_and_so_does_its_repetition
@@ -1258,8 +1243,7 @@ The README's promises:
     every_run:
       - cli/many_stacks/test_commands.py::test_all_plans_are_shown_and_confirmed_once
       - cli/many_stacks/test_commands.py::test_first_failure_stops_even_unrelated_stacks
-    later:
-      - e2e/test_many_clusters.py::test_fault_in_the_first_cluster_spares_the_others_and_the_same_command_resumes
+      - cli/many_stacks/test_commands.py::test_unhealthy_stack_gets_its_repair_but_holds_back_the_next
   - text: Existing clusters can be taken over. Import a Talos cluster without changing it
     every_run:
       - e2e/test_guarantees.py::test_import_into_another_stack_changes_no_node
@@ -1278,5 +1262,3 @@ The README's promises:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
       - simulator/simulation/test_base_revision.py::test_broken_base_fails_and_target_none_skips_it
       - simulator/rehearsal/test_base.py::test_base_has_committed_files_and_leaves_the_repository_alone
-    later:
-      - e2e/test_rehearse_change.py::test_added_and_retired_nodes_are_rehearsed_from_the_commit

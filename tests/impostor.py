@@ -1,9 +1,7 @@
 """A server with its own CA that answers like a machine in maintenance mode, and records the configs that it gets."""
 
-import asyncio
 import contextlib
 import ssl
-import sys
 from datetime import UTC, datetime, timedelta
 
 from cryptography.hazmat.primitives.asymmetric import ed25519
@@ -16,7 +14,6 @@ from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.pki import SERVER_AUTH, issue_certificate, subject_name
 from talos_stacks.simulator.machine.api.dispatch import METHODS
-from tests.e2e.support import runner
 
 
 class Impostor:
@@ -50,11 +47,3 @@ async def impostor_at(address):
     with contextlib.closing(Server([impostor], status_details_codec=NoDetails())) as server:
         await server.start(address, TALOS_API_PORT, ssl=context)
         yield impostor
-
-
-async def pose_as_node(address):
-    """Serve at a lab address as a monitor of a rehearsal."""
-    async with impostor_at(address) as impostor:
-        runner.signal_ready()
-        await asyncio.to_thread(sys.stdin.read)
-    return impostor

@@ -14,24 +14,19 @@ from tests.engine.environments import without_the_checkout
 OFFLINE = {"PIP_NO_INDEX": "yes", "PIP_NO_DEPS": "yes"}
 
 
-def install(folder: Path, requirement: str) -> Path:
-    """Install into a new environment that has only the program's dependencies, and return its site-packages."""
+def install_wheel(folder: Path) -> Path:
+    """Install the wheel into a new environment that has only its dependencies, and return the site-packages."""
+    build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(folder)]
+    subprocess.run(build, cwd=ROOT, capture_output=True, check=True)
+    (wheel,) = folder.glob("*.whl")
     venv.create(folder / "venv", symlinks=True)
     (packages,) = (folder / "venv/lib").glob("python*/site-packages")
     (dependencies,) = without_the_checkout(folder / "dependencies").glob("lib/python*/site-packages")
     (packages / "others.pth").write_text(str(dependencies))
     build_tools = {"PYTHONPATH": site.getsitepackages()[0]}
     pip = [folder / "venv/bin/python", "-m", "pip", "install", "--quiet", "--ignore-installed", "--no-build-isolation"]
-    subprocess.run([*pip, requirement], cwd=folder, env=os.environ | OFFLINE | build_tools, check=True)
+    subprocess.run([*pip, wheel], cwd=folder, env=os.environ | OFFLINE | build_tools, check=True)
     return packages
-
-
-def install_wheel(folder: Path) -> Path:
-    """Build the wheel, install it like ``install``, and return the site-packages."""
-    build = [sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", str(folder)]
-    subprocess.run(build, cwd=ROOT, capture_output=True, check=True)
-    (file,) = folder.glob("*.whl")
-    return install(folder, str(file))
 
 
 def copy_repository(folder):

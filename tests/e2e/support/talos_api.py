@@ -2,7 +2,6 @@
 
 import asyncio
 import base64
-from collections.abc import Awaitable, Callable
 
 import yaml
 from grpclib.exceptions import GRPCError
@@ -153,17 +152,3 @@ async def installed_extensions(config: str, addresses: list[str]) -> list[tuple[
             return await client.extensions()
 
     return await asyncio.gather(*map(of_node, addresses))
-
-
-async def check_permissions(config: str) -> dict[str, bool | str]:
-    """Try two reads and a reboot. Return True for each call that succeeds, and otherwise its error code."""
-
-    async def attempt(call: Callable[[], Awaitable[object]]) -> bool | str:
-        try:
-            return bool(await call())
-        except TalosError as error:
-            return error.code.name
-
-    async with _connect(config) as client:
-        calls = {"version": client.version, "etcd_status": client.etcd_status, "reboot": client.reboot}
-        return {name: await attempt(call) for name, call in calls.items()}
