@@ -1,5 +1,6 @@
 """Query rendered configs and their errors."""
 
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -44,12 +45,17 @@ def values_at(topology: Topology, name: str, *path: str) -> list[Any]:
     """Return every value that a node's patches set at a path, in order."""
     values = []
     for patch in rendered(topology, name):
-        for document in YAML(typ="safe", pure=True).load_all(patch.text):
+        for document in _documents(patch.text):
             for key in path:
                 document = document.get(key) if isinstance(document, dict) else None
             if document is not None:
                 values.append(document)
     return values
+
+
+@cache
+def _documents(text: str) -> list[Any]:
+    return list(YAML(typ="safe", pure=True).load_all(text))
 
 
 def config_of(topology: Topology, name: str) -> Configuration:

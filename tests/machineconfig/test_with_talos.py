@@ -2,18 +2,16 @@
 
 import shutil
 from collections.abc import Iterator
-from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from talos_stacks.machineconfig.final_config import generate_args
+from talos_stacks.machineconfig.placeholder import placeholder_bundle
 from talos_stacks.machinery import (
-    Bundle,
     Configuration,
     generate_configuration,
-    generate_secrets,
     parse_configuration,
     validate,
 )
@@ -55,14 +53,9 @@ def clusters() -> Iterator[Any]:
         yield pytest.param(stack(**{"versions": CONTRACT_1_13, **changes}), id=f"{name}-fields")
 
 
-@lru_cache
-def bundle(contract: str) -> Bundle:
-    return generate_secrets(contract)
-
-
 def configuration(topology: Topology, name: str, root: Path = PATCHES) -> Configuration:
     """Return a node's config as its Talos release decodes it."""
-    secrets, patches = bundle(str(topology.versions.contract)), rendered(topology, name, root)
+    secrets, patches = placeholder_bundle(), rendered(topology, name, root)
     text = generate_configuration(generate_args(topology, topology.node(name), patches, secrets))
     return parse_configuration(text, str(topology.versions.talos))
 

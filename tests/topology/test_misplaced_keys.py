@@ -40,7 +40,13 @@ def errors_of(text: str, folder: Path, *, patches: bool = False) -> list[Finding
     return []
 
 
-@pytest.mark.parametrize("file", [*sorted(ROOT.glob("Pulumi.*.yaml")), *stack_files("valid")], ids=lambda f: f.name)
+FILES = [
+    *sorted(ROOT.glob("Pulumi.*.yaml")),
+    *(pytest.param(f, marks=pytest.mark.search) for f in stack_files("valid")),
+]
+
+
+@pytest.mark.parametrize("file", FILES, ids=lambda file: file.name)
 def test_every_shift_that_changes_the_meaning_is_reported_at_its_line(file: Path, tmp_path: Path) -> None:
     original, missed = stack_text(file), []
     for line, text in shifted_keys(original):

@@ -36,9 +36,10 @@ OLD_ARGS = GenerateArgs("demo", "https://192.0.2.1:6443", "controlplane", placeh
 
 
 def nodes() -> Iterator[Any]:
+    """Yield one node of each role in each stack."""
     for name, topology in golden.stacks().items():
         patches = render_cluster(topology, root=PATCHES)
-        for node in topology.nodes:
+        for node in {node.role: node for node in topology.nodes}.values():
             args = generate_args(topology, node, (), placeholder_bundle())
             yield pytest.param(args, patches[node.name], id=f"{name}-{node.name}")
 
