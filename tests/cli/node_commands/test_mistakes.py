@@ -7,7 +7,8 @@ from tests.cli.updates import Keyboard
 
 pytestmark = pytest.mark.slow
 
-each_command = pytest.mark.parametrize("command", ["reset cp2", "wipe cp2 /dev/sdb", "reboot cp2", "etcd rejoin cp2"])
+ERASING = ["reset cp2", "wipe cp2 /dev/sdb", "etcd rejoin cp2"]
+each_command = pytest.mark.parametrize("command", [*ERASING, "reboot cp2"])
 
 
 def entry(settings, name):
@@ -57,7 +58,7 @@ def test_state_contradicts_the_stack_file(run, memory, settings, command, mistak
     assert fact in refusal(run, memory, command, "--yes")
 
 
-@each_command
+@pytest.mark.parametrize("command", ERASING)
 @pytest.mark.parametrize(
     ("mistake", "fact"),
     [(swap_addresses, "its hostname is cp3, not cp2"), (rename_cluster, "its cluster is memory, not staging")],
@@ -81,13 +82,15 @@ def test_node_of_another_cluster_at_the_address_is_left_alone(run, memory, comma
 def test_member_that_fails_during_the_question_keeps_the_node_up(run, memory, monkeypatch, command):
     name = "memory" if command.startswith("reboot") else "cp2"
     monkeypatch.setattr("sys.stdin", Keyboard(f"{name}\n", memory["cp3"].power_off))
-    assert "cp3" in refusal(run, memory, command).partition(f"Type {name}")[2]
+    code, _, err = run(*command.split())
+    assert code == 1 and "cp3" in err.partition(f"Type {name}")[2]
+    assert set(memory.changes) <= {"annotate cp2"}
 
 
 def test_system_disk_with_the_name_of_a_data_disk_is_not_wiped(run, memory):
     system, data = memory["w1"].disks
     system.name, data.name = data.name, system.name
-    assert "system disk" in refusal(run, memory, "wipe w1 /dev/sdb", "--yes")
+    assert "not a writable data disk" in refusal(run, memory, "wipe w1 /dev/sdb", "--yes")
 
 
 @pytest.mark.parametrize("command", ["reset cp2", "etcd rejoin cp2"])

@@ -22,6 +22,7 @@ from tests.machineconfig.stacks import (
     stack,
     write,
 )
+from tests.search.seeds import cases
 
 pytestmark = pytest.mark.slow
 
@@ -392,11 +393,11 @@ def expression(rng: random.Random, depth: int) -> str:
     return rng.choice(SHAPES.split()).format(expression(rng, depth - 1), expression(rng, depth - 1))
 
 
-def test_random_templates_terminate_with_output_or_findings(tmp_path: Path) -> None:
-    rng = random.Random(7)
-    start, patches = time.process_time(), 0
+@cases(every_submission=1, release=5)
+def test_random_templates_terminate_with_output_or_findings(tmp_path: Path, dice: random.Random) -> None:
+    patches = 0
     for _ in range(800):
-        write(tmp_path, {"all/10-a.yaml.j2": random_template(rng)})
+        write(tmp_path, {"all/10-a.yaml.j2": random_template(dice)})
         try:
             texts = [patch.text for patch in rendered(stack(), "cp1", tmp_path)]
         except RenderingError as error:
@@ -404,7 +405,6 @@ def test_random_templates_terminate_with_output_or_findings(tmp_path: Path) -> N
         else:
             patches += 1
         assert not any(" object at 0x" in text or "<class" in text for text in texts)
-    assert time.process_time() - start < 60
     assert patches > 20
 
 

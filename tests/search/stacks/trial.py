@@ -130,7 +130,7 @@ class Trial:
         since = len(lab.journal())
         command = wrap_command(lab.run, self._limited([*TALOS_STACKS, *words]))
         transcript = converse(command, self.site.project, self._environment(), self._before_answer, self._meanwhile)
-        eventually(lambda: not any(map(_will_finish_reset, lab.machines().values())), what="the resets")
+        eventually(lambda: all(it["stage"] != "resetting" for it in lab.machines().values()), what="the resets")
         self.attempts.append(Attempt(words, transcript, lab.journal()[since:]))
         return transcript
 
@@ -166,7 +166,3 @@ class Trial:
         wrapper.chmod(0o755)
         environment = site.environment() | self.environment
         return environment | {"PATH": os.pathsep.join([str(wrapper.parent), environment["PATH"]])}
-
-
-def _will_finish_reset(machine: Json) -> bool:
-    return machine["stage"] == "resetting" and "hangs" not in machine["faults"]
