@@ -3,6 +3,7 @@
 import asyncio
 from dataclasses import replace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -159,3 +160,11 @@ async def test_removal_knows_the_new_machines_without_a_diff(used: list[Any]) ->
     assert not list(resource.failures(properties(successor, successor, {**OLD, "retire": True})))
     await resource.delete(properties(OLD, OLD), call())
     assert [(node.address, node.retire) for node in used] == [("192.0.2.3", False), ("192.0.2.1", True)]
+
+
+async def test_renamed_machine_is_not_reset(used: list[Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("talos_stacks.engine.plugin.resources.nodes.remove_old_name", remove_old_name := AsyncMock())
+    resource = MembershipResource()
+    await resource.create(properties(OLD | {"node": "renamed"}, NEW), call())
+    await resource.delete(properties(OLD, NEW), call())
+    assert used == [] and remove_old_name.await_args.args[0].machine.name == OLD["node"]
