@@ -1,7 +1,7 @@
 """No output shows a secret, or depends on one, wherever a patch puts it. Masking is off, to test the first barrier.
 
-The fields are shuffled into batches, each with a secret of its own. Every CI run has the fields that are shown or
-stored most often, and the first batch of each form of the config.
+The fields are shuffled into batches, each with a secret of its own. Every submission has the fields that are shown
+or stored most often, and the first batch of each form of the config.
 """
 
 import difflib
@@ -47,7 +47,7 @@ def batches():
         fields = all_fields(form)
         random.Random(SEED).shuffle(fields)
         for number, start in enumerate(range(0, len(fields), BATCH_SIZE)):
-            marks = [pytest.mark.exhaustive] if number else []
+            marks = [pytest.mark.search] if number else []
             yield pytest.param(form, fields[start : start + BATCH_SIZE], id=f"{form}-{number}", marks=marks)
 
 

@@ -1,12 +1,13 @@
 """Fuzz `diff` with secrets in unusual fields and forms. No part of a secret may be printed."""
 
-import random
+from random import Random
 
 import pytest
 
 from tests.cli.fake_nodes import FakeNodes
 from tests.cli.support import Run
 from tests.machineconfig.queries import document
+from tests.search.seeds import cases
 
 pytestmark = pytest.mark.slow
 
@@ -39,20 +40,17 @@ PLACES = [
 ]
 
 
-@pytest.mark.parametrize(
-    "seed", [*range(8), *(pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(8, 32))]
-)
-def test_no_part_of_a_secret_is_printed(seed: int, run: Run, fake_nodes: FakeNodes) -> None:
-    rng = random.Random(seed)
-    forms = rng.sample(FORMS, 2)
+@cases(every_submission=3, release=16)
+def test_no_part_of_a_secret_is_printed(dice: Random, run: Run, fake_nodes: FakeNodes) -> None:
+    forms = dice.sample(FORMS, 2)
     old, new = (
         place.format(*[f'{{{{ secret("pw"){form} }}}}'] * 2)
-        for place, form in zip(rng.sample(PLACES, 2), forms, strict=True)
+        for place, form in zip(dice.sample(PLACES, 2), forms, strict=True)
     )
     patch = fake_nodes.checkout / "patches/controlplane/71-own.yaml.j2"
 
     def compare(*arguments: str) -> None:
-        _, out, err = run("diff", *arguments, "--output", rng.choice(["text", "json"]))
+        _, out, err = run("diff", *arguments, "--output", dice.choice(["text", "json"]))
         output = (out + err).casefold()
         assert not any(WORD[at : at + 5] in output for at in range(len(WORD) - 4)), (old, new, arguments, out)
 

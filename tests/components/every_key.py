@@ -2,10 +2,12 @@
 
 import copy
 import itertools
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
 from typing import Any
+from zlib import crc32
 
 import yaml
 
@@ -110,6 +112,14 @@ def edited(kind: str, key: str) -> Any:
     else:
         del container[last]
     return cluster
+
+
+def one_platform_for_each(cases: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Return one pair of a platform and a key for each key. The platforms that have a key take turns."""
+    kinds = defaultdict(list)
+    for kind, key in cases:
+        kinds[key].append(kind)
+    return [(found[crc32(key.encode()) % len(found)], key) for key, found in kinds.items()]
 
 
 def planned(cluster: Any) -> Plan:

@@ -358,7 +358,7 @@ elsewhere:
   kubeadm.waivers.*.object: as above
   kubeadm.waivers.*.reason: as above
   nodes.*.replaces: as above
-  nodes.*.bmc.url: a BMC changes nothing on a running node; see tests/e2e/test_redfish.py
+  nodes.*.bmc.url: a BMC changes nothing on a running node; see tests/lifecycle/servers
   nodes.*.bmc.bootInterface: as above
   nodes.*.bmc.ca: as above
   nodes.*.bmc.dhcp: as above

@@ -2,7 +2,6 @@
 
 import copy
 import re
-from collections import Counter
 from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
@@ -15,12 +14,24 @@ from talos_stacks.components.changes.change import StackChange
 from talos_stacks.components.nodes import PLATFORMS
 
 from talos_stacks.machineconfig import Plan, PlanError
+from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.migration.secrets_source import SecretsSource
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
+from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
-from tests.components.every_key import _CASES_FILE, edited, keys, locations, planned, section, stack
+from tests.components.every_key import (
+    _CASES_FILE,
+    edited,
+    keys,
+    locations,
+    one_platform_for_each,
+    planned,
+    section,
+    stack,
+)
 from tests.components.mocked import requests
 
 pytestmark = pytest.mark.slow
@@ -60,7 +71,19 @@ def resources(cluster: Any) -> Any:
     return result
 
 
-@cache
+def patch_texts(plan: Plan) -> dict[str, list[str]]:
+    return {name: [patch.text for patch in patches] for name, patches in plan.patches.items()}
+
+
+def changes_patches(kind: str, key: str) -> bool:
+    """Find the most common effect without the checks, which take most of the time."""
+    try:
+        plan, findings = unchecked_plan(load(edited(kind, key)), ROOT / "patches")
+    except TopologyError:
+        return False
+    return not findings and patch_texts(plan) != patch_texts(deployed(kind)[0])
+
+
 def effect(kind: str, key: str) -> str:
     """Return the kind of effect that changing a key has, or an empty string if it has none."""
     old_plan, old_state = deployed(kind)
@@ -71,11 +94,7 @@ def effect(kind: str, key: str) -> str:
         name = key.removesuffix(".*").rpartition(".")[2]
         assert all(name in line.partition(": ")[0] and "is missing" not in line for line in error.lines), error.lines
         return "rejected"
-    texts = [
-        {name: [patch.text for patch in patches] for name, patches in plan.patches.items()}
-        for plan in (old_plan, new_plan)
-    ]
-    if texts[0] != texts[1]:
+    if patch_texts(old_plan) != patch_texts(new_plan):
         return "configuration"
     record = DeployedState.of(StateIndex(copy.deepcopy(old_state)))
     has_new_source = new_plan.topology.secrets.import_from not in (None, old_plan.topology.secrets.import_from)
@@ -100,16 +119,15 @@ def test_cases_cover_every_schema_key() -> None:
     assert sorted(frozenset().union(*map(keys, PLATFORMS)) ^ covered) == []
 
 
-@pytest.mark.exhaustive
-@pytest.mark.parametrize(("kind", "key"), CASES)
+@pytest.mark.parametrize(("kind", "key"), one_platform_for_each(CASES))
 def test_changing_key_has_effect_or_message(kind: str, key: str) -> None:
-    assert bool(effect(kind, key)) is (key not in SILENT)
+    assert bool(changes_patches(kind, key) or effect(kind, key)) is (key not in SILENT)
 
 
-COMMON = [key for key, count in Counter(key for _, key in CASES).items() if count == len(PLATFORMS)]
-
-
-@pytest.mark.exhaustive
-@pytest.mark.parametrize("key", COMMON)
-def test_key_has_same_effect_on_every_platform(key: str) -> None:
-    assert (len({effect(kind, key) for kind in PLATFORMS}) == 1) is (key not in _CASES_FILE["different"])
+@pytest.mark.search
+@pytest.mark.parametrize("key", sorted({key for _, key in CASES}))
+def test_key_has_an_effect_on_every_platform_and_a_common_key_has_the_same(key: str) -> None:
+    effects = [effect(kind, key) for kind in PLATFORMS if (kind, key) in CASES]
+    assert set(map(bool, effects)) == {key not in SILENT}
+    if len(effects) == len(PLATFORMS):
+        assert (len(set(effects)) == 1) is (key not in _CASES_FILE["different"])

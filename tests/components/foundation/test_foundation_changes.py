@@ -150,7 +150,7 @@ def test_other_values_cover_every_key():
     assert {re.sub("uploads|session-key", "*", key) for key in OTHER_VALUES} == keys("foundation")
 
 
-@pytest.mark.exhaustive
+@pytest.mark.slow
 @pytest.mark.parametrize(("key", "value"), [*OTHER_VALUES.items(), *REMOVALS.items()])
 def test_no_key_erases_data(state, addresses, monkeypatch, key, value):
     addresses.clear()

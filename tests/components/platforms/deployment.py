@@ -1,10 +1,12 @@
 """Deploy the standard program to a fake platform, with a state that lasts from one update to the next."""
 
 import copy
+import json
 import os
 import shutil
 from collections.abc import Collection
 from contextlib import nullcontext
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, patch
@@ -15,8 +17,12 @@ from talos_stacks.components.state.migrations import StateReader, remove_disk_ga
 
 from talos_stacks.clients.image_factory import ImageFactory
 from talos_stacks.lifecycle.node import direct_route
+from talos_stacks.machineconfig import Plan, make_plan
+from talos_stacks.migration import validation
 from talos_stacks.simulator.fake_providers.proxmoxve.power import is_online
 from talos_stacks.simulator.fake_providers.proxmoxve.store import Store
+from talos_stacks.topology.unknown_values import UnknownValues
+from tests.checkout import ROOT
 from tests.components.mocked import adopted_server, run_program, standard_program
 from tests.components.platforms.cloud_api import cloud_api
 from tests.components.platforms.engine import Engine, Resource, Step
@@ -108,6 +114,7 @@ class Deployment:
             patch.dict(os.environ, PULUMI_OPTION_REPLACE=",".join(replace)),
             proxmox_api(self.site.path, cluster, self.site.machines),
             cloud_api(self.site),
+            patch.object(validation, "make_plan", _plan_once),
             patch.object(direct_route, "_probe", AsyncMock(return_value=direct_route.PortState.OPEN)),
             patch.object(ImageFactory, "build", self.build_image),
             patch.object(StateReader, "read_during", reading(previous)),
@@ -124,3 +131,15 @@ class Deployment:
             )
         engine.delete_obsolete()
         return engine.steps
+
+
+def _plan_once(cluster: Any, *, patches: Path, stack: str, unknown: UnknownValues) -> Plan:
+    """Most runs repeat the stack file of an earlier one, and no test changes this repository's patches."""
+    if unknown or patches != ROOT / "patches":
+        return make_plan(cluster, patches=patches, stack=stack, unknown=unknown)
+    return _plan_of(json.dumps(cluster), stack)
+
+
+@lru_cache(maxsize=16)
+def _plan_of(cluster: str, stack: str) -> Plan:
+    return make_plan(json.loads(cluster), patches=ROOT / "patches", stack=stack)

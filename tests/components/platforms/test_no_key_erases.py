@@ -1,6 +1,7 @@
 """No change or removal of a key erases a node, a VM or a volume, unless that key is `retire`.
 
-The keys come from the models: ``test_every_key.py`` fails until a new one is in ``key_changes.yaml``.
+The keys come from the models: ``test_every_key.py`` fails until a new one is in ``key_changes.yaml``. Every
+submission has the most harmful edit of each key on one platform, or on all that have it if the key is about disks.
 """
 
 import re
@@ -10,12 +11,13 @@ import pulumi
 import pytest
 
 from talos_stacks.core import tokens
+from talos_stacks.core.trees import value_at
 from talos_stacks.lifecycle.inputs import UNKNOWN
 from talos_stacks.lifecycle.node_removal.spec import replacement_reasons
 from talos_stacks.simulator.fake_providers import values
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.components import every_key
-from tests.components.every_key import edited, locations, section
+from tests.components.every_key import edited, locations, one_platform_for_each, section
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.running import erased
 from tests.components.platforms.running import first_updates as first_updates
@@ -28,7 +30,8 @@ NEEDS_NO_PLATFORM = ("backup", "bootstrap", "imported", "remoteAccess", "secrets
 """The sections that read files or connect to other hosts, and that no resource of a platform depends on."""
 ONLY_IN_CONFIG = re.compile(r"\b(data|kubelet|link|manifests|oidc|otherLinks|proxy|registryMirrors|rollout)\.")
 """The sections whose single keys reach only the nodes. Each is still removed as a whole."""
-OF_PLATFORM = re.compile(r"\w+ (platform|nodes)\b")
+OF_DISKS = re.compile(r"nodes\.(\*|3)(\.(\w*[vV]olumes?|ephemeral|diskSize|retire|adopt)\b|$)")
+"""The keys of the worker for which each platform has its own rules about data."""
 SLOW_SECTIONS = ("bootstrapNode", "kubelet", "manifests", "talosAccess")
 OTHER_ID = "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c99"
 WORKER_EDITS = {
@@ -48,7 +51,8 @@ def deployable(topology):
 def reduced(topology, *, has_volumes):
     """Return a stack that previews faster. A worker without volumes shows that its VM is guarded for its own sake."""
     kept = {key: value for key, value in deployable(topology).items() if key not in SLOW_SECTIONS}
-    kept["zones"] = {"c": kept["zones"]["c"]}
+    if "c" in kept.get("zones", ()):
+        kept["zones"] = {"c": kept["zones"]["c"]}
     if "nodes" in kept:
         dropped = ("otherLinks",) if has_volumes else ("otherLinks", "volumes")
         kept["nodes"] = [{key: node[key] for key in node if key not in dropped} for node in kept["nodes"][2:]]
@@ -74,32 +78,45 @@ def mistyped(value):
 
 
 def edits_of(kind):
-    """Yield the stack with each key changed and mistyped, and without each key, section and list item."""
+    """Yield a verb, a key and the edited stack. The most harmful edit of a key comes first.
+
+    Each key is mistyped and changed, and each key, section and list item is removed.
+    """
     found = locations(kind)
+    mistypes = {key: with_value(kind, at, mistyped) for key, at in found.items() if key not in section(kind, "edits")}
+    numbers = {key for key in mistypes if type(value_at(every_key.stack(kind), found[key])) is int}
+    yield from (("mistype", key, topology) for key, topology in mistypes.items() if key in numbers)
     for key in sorted(found.keys() | section(kind, "instead").keys()):
-        yield f"change {key}", edited(kind, key)
-    for key, location in found.items():
-        if key not in section(kind, "edits"):
-            yield f"mistype {key}", with_value(kind, location, mistyped)
+        yield "change", key, edited(kind, key)
+    yield from (("mistype", key, topology) for key, topology in mistypes.items() if key not in numbers)
     for key, keys in {"role": {"role": "controlplane"}, **WORKER_EDITS[kind]}.items():
-        yield f"change nodes.*.{key}", with_value(kind, ("nodes", -1), lambda node, keys=keys: node | keys)
-    prefixes = {location[:length]: None for location in found.values() for length in range(1, len(location) + 1)}
-    for location in prefixes:
-        yield f"remove {'.'.join(map(str, location))}", with_value(kind, location, lambda _: None)
+        yield "change", f"nodes.*.{key}", with_value(kind, ("nodes", -1), lambda node, keys=keys: node | keys)
+    leaves = {location: key for key, location in found.items()}
+    for location in {at[:length]: None for at in found.values() for length in range(1, len(at) + 1)}:
+        yield "remove", leaves.get(location, ".".join(map(str, location))), with_value(kind, location, lambda _: None)
 
 
-def distinct_edits():
-    """Yield the keys of a platform and of its nodes for every run, and those that all platforms share for the night."""
-    for kind in PLATFORMS:
-        seen, whole = [], every_key.stack(kind)
-        for name, topology in edits_of(kind):
-            is_of_platform = OF_PLATFORM.match(name)
-            prepare = partial(reduced, has_volumes="volumes" in name) if is_of_platform else deployable
-            old, new = prepare(whole), prepare(topology)
-            if not ONLY_IN_CONFIG.search(name) and new != old and new not in seen:
-                seen.append(new)
-                marks = () if is_of_platform else pytest.mark.exhaustive
-                yield pytest.param(kind, old, new, id=f"{kind}: {name}", marks=marks)
+def distinct_edits(kind):
+    """Yield each edit that gives another stack, with the smallest deployed stack that has its key."""
+    seen, whole = [], every_key.stack(kind)
+    for verb, key, topology in edits_of(kind):
+        prepare = partial(reduced, has_volumes="volumes" in key)
+        if prepare(topology) == prepare(whole):
+            prepare = deployable
+        old, new = prepare(whole), prepare(topology)
+        if not ONLY_IN_CONFIG.search(key) and new != old and new not in seen:
+            seen.append(new)
+            yield verb, key, old, new
+
+
+def cases():
+    edits = [(kind, *edit) for kind in PLATFORMS for edit in distinct_edits(kind)]
+    keys = dict.fromkeys((kind, key) for kind, _, key, _, _ in edits)
+    chosen = {*one_platform_for_each(keys), *((kind, key) for kind, key in keys if OF_DISKS.match(key))}
+    for kind, verb, key, old, new in edits:
+        marks = () if (kind, key) in chosen else pytest.mark.search
+        chosen.discard((kind, key))
+        yield pytest.param(kind, old, new, id=f"{kind}: {verb} {key}", marks=marks)
 
 
 def reset_nodes(stack):
@@ -118,7 +135,7 @@ def reset_nodes(stack):
     [
         pytest.param(partial(reduced, has_volumes=True), id="with volumes"),
         pytest.param(partial(reduced, has_volumes=False), id="without volumes"),
-        pytest.param(deployable, id="whole", marks=pytest.mark.exhaustive),
+        pytest.param(deployable, id="whole"),
     ],
 )
 @pytest.mark.parametrize("kind", PLATFORMS)
@@ -128,7 +145,7 @@ def test_stack_with_every_key_is_accepted(running, kind, prepare):
     assert stack.preview(topology) == reset_nodes(stack) == []
 
 
-@pytest.mark.parametrize(("kind", "deployed", "topology"), list(distinct_edits()))
+@pytest.mark.parametrize(("kind", "deployed", "topology"), list(cases()))
 def test_no_key_erases_anything_unless_it_is_retire(running, kind, deployed, topology):
     stack = running(kind, deployed)
     try:

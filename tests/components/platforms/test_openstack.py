@@ -125,7 +125,6 @@ def delete_port(stack: Deployment) -> None:
     delete_by_hand(stack, "Port", WORKER)
 
 
-@pytest.mark.exhaustive
 @pytest.mark.parametrize("drift", [move_server, delete_flavor, delete_port])
 def test_advised_replacement_ends_the_drift_and_keeps_the_volume(
     stack: Deployment, warnings: list[str], drift: Callable[[Deployment], None]

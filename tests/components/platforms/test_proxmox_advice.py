@@ -11,7 +11,7 @@ from tests.components.platforms import proxmox as support
 from tests.components.platforms.proxmox import WORKER, cluster, worker_vm
 from tests.components.platforms.proxmox_shell import follow
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = pytest.mark.slow
 deployed = support.deployed
 describe_site = support.describe_site
 STORES = {

@@ -1,4 +1,4 @@
-"""New VMs that share a storage lock are created one at a time. tests/e2e/test_proxmox_hosts.py runs this in Pulumi."""
+"""New VMs that share a storage lock are created one at a time."""
 
 import asyncio
 from itertools import permutations
