@@ -376,7 +376,7 @@ Updates:
       - cli/test_update.py::test_changed_and_deleted_files_are_left_alone
   - text: A preview neither shows nor contacts the substitute of an unknown Output, and the update checks the real value before it configures a node.
     every_run:
-      - components/test_outputs.py::test_preview_of_unknown_values_has_all_resources_and_shows_no_substitute
+      - components/test_outputs.py::test_known_outputs_give_the_inputs_of_plain_values_and_unknown_ones_show_no_substitute
       - components/test_outputs.py::test_preview_contacts_no_substitute
       - components/test_outputs.py::test_update_checks_the_real_values_before_it_registers_a_part
       - components/test_outputs.py::test_saved_plan_is_rejected_only_with_unknown_values

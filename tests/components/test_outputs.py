@@ -24,6 +24,7 @@ from talos_stacks.topology.loader import output_kinds
 from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources
 from tests.components.mocked import plain, run_program
+from tests.components.platforms.sites import KINDS
 from tests.components.scaleway import SECRETS as SCALEWAY_SECRETS
 from tests.components.scaleway import outputs as scaleway_outputs
 from tests.e2e.support.small import OPEN_FORWARDS, small_cluster
@@ -154,7 +155,7 @@ for number, entry in enumerate(DUAL_STACK["nodes"], 11):
 TOPOLOGIES = {
     "dual-stack": DUAL_STACK,
     "cloud": cloud_cluster(),
-    **{kind: small_cluster(kind) for kind in CREDENTIALS},
+    **{kind: small_cluster(kind) for kind in KINDS},
     **{f"{kind}-network": existing_network(kind) for kind in ("openstack", "scaleway")},
 }
 
@@ -168,17 +169,13 @@ def every_output(name):
 
 
 @pytest.mark.parametrize("name", TOPOLOGIES)
-def test_known_outputs_give_the_inputs_of_plain_values(name, messages):
+def test_known_outputs_give_the_inputs_of_plain_values_and_unknown_ones_show_no_substitute(name, messages):
     known, given = Run(*every_output(name), convert=pulumi.Output.from_input), Run(TOPOLOGIES[name])
     assert known.mocks.registered.keys() == given.mocks.registered.keys()
     assert known.configs() == given.configs()
     assert not any("not known yet" in message for message in messages)
 
-
-@pytest.mark.parametrize("name", TOPOLOGIES)
-def test_preview_of_unknown_values_has_all_resources_and_shows_no_substitute(name, messages):
-    resources, usual = Run(TOPOLOGIES[name]).mocks.requests.keys(), set(messages)
-    messages.clear()
+    resources, usual = given.mocks.requests.keys(), set(messages)
     run = Run(*every_output(name))
     assert {kind for kind, _ in run.mocks.requests} == {kind for kind, _ in resources}
     assert [key for key in run.mocks.requests if run.unknown.is_in((key, run.inputs(*key)))] == []

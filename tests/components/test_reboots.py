@@ -1,6 +1,7 @@
 """A preview warns about changes that reboot a machine, and about a resulting API outage."""
 
 import asyncio
+from functools import cache
 from types import SimpleNamespace
 from typing import Any
 
@@ -33,6 +34,11 @@ def machine(kind: str, settings: dict[str, Any]) -> Any:
     return MessageToDict(resources[names[kind], "small-worker"].object)
 
 
+@cache
+def vm_with_a_volume() -> Any:
+    return machine("proxmox", {"volumes": {"local": DISK}})
+
+
 @pytest.mark.parametrize(
     ("settings", "keys"),
     [
@@ -52,10 +58,7 @@ def machine(kind: str, settings: dict[str, Any]) -> Any:
     ],
 )
 def test_only_changes_that_reboot_a_vm_are_reported(settings: dict[str, Any], keys: set[str]) -> None:
-    old, new = (
-        machine("proxmox", {"volumes": {"local": DISK}}),
-        machine("proxmox", {"volumes": {"local": DISK}, **settings}),
-    )
+    old, new = vm_with_a_volume(), machine("proxmox", {"volumes": {"local": DISK}, **settings})
     assert reboot_causes(old, new, PLATFORMS["proxmox"]().reboots) == keys
     # The provider would apply these while the VM runs, or leave them pending, so only the program restarts the VM.
     by_provider = keys - {"volumes", "diskCache", "smbiosSerial"}
