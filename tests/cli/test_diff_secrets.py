@@ -1,6 +1,7 @@
 """`diff` shows a value only if it cannot come from a secret."""
 
 import json
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -71,10 +72,23 @@ environment: [A=1]
 """
 
 
-@pytest.mark.parametrize("patch", SECRETS)
-def test_secret_from_a_removed_patch_stays_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
-    apply(nodes, patch)
-    (nodes.checkout / PATCH).unlink()
+GROUPS = [(*SECRETS[0::3], KEY), (*SECRETS[1::3], NAME), SECRETS[2::3]]
+"""The patches of a group set different sections, so that none hides the secret of another."""
+
+
+def write(nodes: FakeNodes, patches: Sequence[str]) -> list[Path]:
+    files = [nodes.checkout / PATCH.with_name(f"{70 + number}-group.yaml.j2") for number in range(len(patches))]
+    for file, patch in zip(files, patches, strict=True):
+        file.write_text(patch)
+    return files
+
+
+@pytest.mark.parametrize("start", range(3))
+def test_secret_from_a_removed_patch_stays_hidden(start: int, run: Run, nodes: FakeNodes) -> None:
+    files = write(nodes, SECRETS[start::3])
+    nodes.apply()
+    for file in files:
+        file.unlink()
     assert "lab-controlplane-01: " in checked_diff(run, *NODE)
     assert "lab-controlplane-01: " in checked_diff(run, *NODE, "--talosconfig", "talosconfig")
     nodes.secrets.clear()  # and the value with it
@@ -88,25 +102,27 @@ def test_secret_used_as_key_or_name_stays_hidden(run: Run, nodes: FakeNodes) -> 
         assert expected in checked_diff(run, *NODE)
 
 
-@pytest.mark.parametrize("patch", [*SECRETS, KEY, NAME])
-def test_secret_from_a_new_patch_stays_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
+@pytest.mark.parametrize("patches", GROUPS)
+def test_secret_from_a_new_patch_stays_hidden(patches: Sequence[str], run: Run, nodes: FakeNodes) -> None:
     nodes.apply()
-    (nodes.checkout / PATCH).write_text(patch)
-    assert "lab-controlplane-01: " in checked_diff(run, *NODE) and "(secret)" in checked_diff(run, *NODE)
+    write(nodes, patches)
+    out = checked_diff(run, *NODE)
+    assert "lab-controlplane-01: " in out and out.count("(secret)") >= len(patches)
 
 
-@pytest.mark.parametrize("patch", [*SECRETS, KEY, NAME])
-def test_changed_secret_stays_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
-    apply(nodes, patch)
+@pytest.mark.parametrize("patches", GROUPS)
+def test_changed_secret_stays_hidden(patches: Sequence[str], run: Run, nodes: FakeNodes) -> None:
+    write(nodes, patches)
+    nodes.apply()
     nodes.secrets |= {"pw": "new-value-of-it", "quoted": "another"}
-    assert "(secret)" in checked_diff(run, *NODE)
+    assert checked_diff(run, *NODE).count("(secret)") >= len(patches)
     assert run("diff", *NODE, "--talosconfig", "talosconfig")[:2] == (0, "no difference (1 node)\n")
 
 
-@pytest.mark.parametrize("patch", [*SECRETS, KEY, NAME])
-def test_secrets_in_plaintext_renderings_stay_hidden(patch: str, run: Run, nodes: FakeNodes) -> None:
+@pytest.mark.parametrize("patches", GROUPS)
+def test_secrets_in_plaintext_renderings_stay_hidden(patches: Sequence[str], run: Run, nodes: FakeNodes) -> None:
     assert run("render", "--stack", "lab", "--show-secrets", "--out", "a")[0] == 0
-    (nodes.checkout / PATCH).write_text(patch)
+    write(nodes, patches)
     assert run("render", "--stack", "lab", "--show-secrets", "--out", "b")[0] == 0
     nodes.secrets |= {"pw": "new-value-of-it", "quoted": "another"}
     assert run("render", "--stack", "lab", "--show-secrets", "--out", "c")[0] == 0

@@ -25,9 +25,8 @@ from tests.components.changes.support import PLATFORM, deployed_resources, read_
 pytestmark = pytest.mark.slow
 
 EDITS = yaml.safe_load(Path(__file__).with_name("same_edits.yaml").read_text())
-ALLOWED_DIFFERENCES = {}
-"""The parts of a verdict that may differ from that of the documents, by edit and form, each with the reason."""
 CANARY = "CANARY"
+STATES = {}
 
 
 @dataclass(frozen=True)
@@ -66,10 +65,18 @@ def plan_of(edit, side, form, folder):
     return plan
 
 
+def deployed_state(edit, form, folder):
+    """Most edits start from the same cluster."""
+    key = (form, patch_text(edit, "before", form), edit.get("for"), str(edit.get("stack before")))
+    if key not in STATES:
+        plan = plan_of(edit, "before", form, folder)
+        contract = str(plan.topology.versions.contract)
+        STATES[key] = read_state(deployed_resources(plan, contract=contract, talos=versions.TALOS))
+    return STATES[key]
+
+
 def verdict_of(edit, form, folder):
-    old, new = (plan_of(edit, side, form, folder) for side in ("before", "after"))
-    resources = deployed_resources(old, contract=str(old.topology.versions.contract), talos=versions.TALOS)
-    change = StackChange(read_state(resources), new, PLATFORM)
+    change = StackChange(deployed_state(edit, form, folder), plan_of(edit, "after", form, folder), PLATFORM)
     pairs = {node.name: parse_pair(applied.text, change.render_text(node)) for applied, node in change.existing_nodes}
 
     def by_node(judge):
@@ -114,12 +121,4 @@ def test_edit_has_the_same_verdict_in_every_form(name, tmp_path):
     changed = next(found for found in usual["impacts"].values() if found)
     assert (changed, bool(usual["errors"])) == (edit.get("expect", changed), edit.get("rejected", False))
     assert [edit.get("pods", "?") in text for text in usual["pods"]] == [True] * ("pods" in edit), usual["pods"]
-    differences = {
-        (name, form, part): (usual[part], value)
-        for form, verdict in verdicts.items()
-        for part, value in verdict.items()
-        if value != usual[part]
-    }
-    allowed = {key for key in ALLOWED_DIFFERENCES if key[0] == name}
-    assert {key: sides for key, sides in differences.items() if key not in allowed} == {}
-    assert differences.keys() == allowed, "a difference is gone; remove it from the list"
+    assert verdicts == dict.fromkeys(FORMS, usual)
