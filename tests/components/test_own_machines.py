@@ -1,6 +1,7 @@
 """Machines that a program creates with another provider. e2e/test_own_machines.py has the real Pulumi."""
 
 import asyncio
+import re
 from dataclasses import replace
 from functools import cache, partial
 from types import SimpleNamespace
@@ -29,6 +30,7 @@ from tests.checkout import ROOT
 from tests.components.changes.support import deployed_resources, lab_plan, read_state
 from tests.components.mocked import run_program
 from tests.components.own_machines import CONTROL_PLANE, FIRST, SECOND, OwnStack
+from tests.components.rollout.support import CONTROL_PLANES
 from tests.e2e.support.kubeadm import migration_topology
 from tests.e2e.support.small import small_cluster
 from tests.reports import reported, request_report
@@ -36,6 +38,11 @@ from tests.versions import DEFAULT, NEXT_TALOS_PATCH
 
 ALL_MODES = pytest.mark.parametrize("preview", [True, False], ids=["preview", "update"])
 BOTH_ORDERS = pytest.mark.parametrize("is_deleted_first", [False, True], ids=["create-first", "delete-first"])
+
+
+def without(*names):
+    """Return an edit of the state after which these nodes have no config."""
+    return lambda state: replace(state, nodes={it: state.nodes[it] for it in state.nodes.keys() - names})
 
 
 def server(name, **options):
@@ -80,7 +87,7 @@ def test_machine_that_cannot_be_gated_is_rejected(create, message):
 
 def test_two_nodes_cannot_share_a_machine():
     create_once = cache(server)
-    with pytest.raises(pulumi.RunError, match="is also the machine of another node"):
+    with pytest.raises(pulumi.RunError, match=r"nodes\[1\].*is also the machine of another node"):
         preview(lambda _: create_once("shared"))
 
 
@@ -201,9 +208,22 @@ def test_change_replaces_no_machine_that_is_not_named(stack, preview, is_deleted
 )
 def test_suggested_command_replaces_all_changed_machines(stack, change):
     stack.change(FIRST, SECOND, **change)
-    assert f"`talos-stacks replace {FIRST} {SECOND}`" in stack.run(preview=True)
+    error = stack.run(preview=True)
+    assert f"`talos-stacks replace {FIRST} {SECOND}`" in error and error.count("would replace") == 1
     assert stack.run(replace=[FIRST, SECOND]) == ""
     assert sorted(stack.events) == [f"create {FIRST}", f"create {SECOND}"]
+
+
+def test_suggested_command_leaves_out_a_node_that_has_never_joined(stack):
+    stack.change(FIRST, SECOND, image="second")
+    stack.edit_state = without(SECOND)
+    assert f"`talos-stacks replace {FIRST}`" in stack.run(preview=True)
+
+
+def test_fixed_address_is_no_obstacle_for_a_machine_that_is_deleted_first(stack):
+    stack.change(FIRST, image="second", address="127.0.10.21", delete_before_replace=True)
+    error = stack.run(preview=True)
+    assert f"`talos-stacks replace {FIRST}`" in error and "keeps its address" not in error
 
 
 def test_suggested_commands_replace_machines_that_are_deleted_first(stack):
@@ -248,7 +268,7 @@ def test_alias_keeps_a_machine_under_a_new_parent(stack):
 def test_nodes_cannot_swap_their_machines(stack):
     stack.change(FIRST, name=SECOND, size="large")
     stack.change(SECOND, name=FIRST)
-    assert "is the machine that runs" in stack.run()
+    assert re.search(r"nodes\[\d\].*machine.*is the machine that runs", stack.run())
     assert stack.events == []
 
 
@@ -257,7 +277,7 @@ def test_new_boot_image_changes_only_machines_that_have_not_joined(stack, key):
     stack.change(FIRST, SECOND, boots=key, talos=DEFAULT["talos"])
     stack.deploy()
     stack.change(FIRST, SECOND, talos=NEXT_TALOS_PATCH)
-    stack.edit_state = lambda state: replace(state, nodes={it: state.nodes[it] for it in state.nodes.keys() - {SECOND}})
+    stack.edit_state = without(SECOND)
     assert stack.run() == ""
     assert stack.events == [f"create {SECOND}"]
 
@@ -271,11 +291,17 @@ def test_machine_of_a_node_that_was_reset_keeps_its_data_disks(stack):
     assert f"would replace the machine of {FIRST}" in stack.run()
 
 
-def test_machine_stays_after_a_failed_retirement(stack):
+@pytest.mark.parametrize("is_leaving", [True, False])
+def test_machine_without_a_config_stays_only_after_a_failed_retirement(stack, is_leaving):
     stack.change(FIRST, image="second")
-    begun = BegunUpdate({FIRST: Targets(is_leaving=True)}, is_unfinished=True)
-    stack.edit_state = lambda state: replace(only_control_plane(state), begun=begun)
-    assert f"would replace the machine of {FIRST}" in stack.run()
+    begun = BegunUpdate({FIRST: Targets(is_leaving=is_leaving)}, is_unfinished=True)
+    stack.edit_state = lambda state: replace(without(FIRST)(state), begun=begun)
+    assert (f"would replace the machine of {FIRST}" in stack.run()) is is_leaving
+
+
+def test_entry_may_go_once_the_state_has_no_config_of_its_node():
+    state = DeployedState(own_machines={"gone"})
+    assert own_parts.check_machines(SimpleNamespace(machines={}), None, lab_plan().topology, state) is None
 
 
 def test_retiring_node_gets_no_new_machine(stack):
@@ -476,10 +502,6 @@ def test_update_stops_no_machine_only_if_it_is_known_to_change_labels(old, new, 
     assert own_parts._changes_only_labels(SimpleNamespace(old_inputs=old, new_inputs=new)) is is_harmless
 
 
-def only_control_plane(state):
-    return replace(state, nodes={CONTROL_PLANE: state.nodes[CONTROL_PLANE]})
-
-
 @pytest.mark.parametrize(
     ("name", "change", "state", "message"),
     [
@@ -488,7 +510,7 @@ def only_control_plane(state):
         (FIRST, {"hold": True}, None, "has `hold`, but its machine would be replaced"),
         (FIRST, {"hold": True, "delete_before_replace": True}, None, "has `hold`, but its machine would be replaced"),
         (FIRST, {}, lambda it: replace(it, own_machines=set()), "in an update of its own"),
-        (CONTROL_PLANE, {"delete_before_replace": True}, only_control_plane, "is the only control plane"),
+        (CONTROL_PLANE, {"delete_before_replace": True}, without(*CONTROL_PLANES[1:]), "is the only control plane"),
         (CONTROL_PLANE, {}, lambda it: replace(it, member_addresses={CONTROL_PLANE: "127.0.10.5"}), "endpoint"),
     ],
 )
