@@ -13,7 +13,7 @@ from talos_stacks.core.trees import find_value
 from talos_stacks.machinery.component_arguments import Setting, settings_of
 from talos_stacks.machinery.releases.versions import ImageRef
 
-_FastLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+FastLoader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 """For reading, which an upgrade does in every poll. Its positions are not always indexes into the text."""
 
 
@@ -56,7 +56,7 @@ COMPONENTS = (*CONTROL_PLANE, KUBELET)
 
 def images(configuration: str) -> dict[str, str]:
     """Return the images that a machine config sets, by component name."""
-    documents = documents_in(configuration, _FastLoader)
+    documents = documents_in(configuration, FastLoader)
     nodes = {component.name: _image(documents, component) for component in COMPONENTS}
     return {name: node.value for name, node in nodes.items() if node}
 
@@ -82,7 +82,7 @@ class Argument:
 
 def arguments(configuration: str) -> Iterator[Argument]:
     """Yield the extra arguments that a machine config passes to the components."""
-    for document in yaml.load_all(configuration, _FastLoader):
+    for document in yaml.load_all(configuration, FastLoader):
         for component in COMPONENTS if isinstance(document, dict) else ():
             yield from _arguments(document, component)
 
@@ -152,7 +152,7 @@ _CLUSTER_SCOPED = """
 _DEFAULT_SERVER = f"https://127.0.0.1:{KUBEPRISM_PORT}"
 
 
-class ManifestLoader(_FastLoader):  # type: ignore[misc]
+class ManifestLoader(FastLoader):  # type: ignore[misc]
     """Reads dates and a bare ``=`` as strings, as Kubernetes does."""
 
 
@@ -174,7 +174,7 @@ class Declared:
 
 def declared(configuration: str) -> Declared:
     """Read a machine config, in the v1alpha1 or the multi-document form."""
-    documents = [item for item in yaml.load_all(configuration, Loader=_FastLoader) if isinstance(item, dict)]
+    documents = [item for item in yaml.load_all(configuration, Loader=FastLoader) if isinstance(item, dict)]
     settings = [item for document in documents for item in _settings(document)]
     # The default is left out, so that it keeps the digest that earlier releases stored.
     if (server := _api_server(documents)) != _DEFAULT_SERVER:

@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from talos_stacks.clients.talos.machine_config import documents_in, entry
+from talos_stacks.clients.talos.machine_config import FastLoader, documents_in, entry
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.rotation.spec import ETCD_DOCUMENT, existing_secrets
 from talos_stacks.machinery.clients import issue_identity
@@ -103,7 +103,7 @@ class Trust:
 
 def read_trust(text: str, kind: CaKind) -> Trust:
     """Return the CAs of one kind in a machine config. Raises OperationError if it has no place for them."""
-    return _ca_settings(documents_in(text), kind).read()
+    return _ca_settings(documents_in(text, FastLoader), kind).read()
 
 
 def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyPair]) -> str:
@@ -111,9 +111,7 @@ def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyP
 
     ``pairs`` has every CA that the cluster has had, the new one last. Raises OperationError if the node has another CA.
     """
-    documents = documents_in(text)
-    settings = _ca_settings(documents, kind)
-    current, new = settings.read(), pairs[-1]
+    current, new = read_trust(text, kind), pairs[-1]
     if current.ca not in [pair.crt.strip() for pair in pairs]:
         raise OperationError(
             f"its {KINDS[kind.value]} never belonged to this stack; check that the node is part of this cluster"
@@ -121,7 +119,8 @@ def apply_step(step: RotationStep, text: str, kind: CaKind, pairs: Sequence[KeyP
     target = _trust_after(step, current, new.crt.strip(), {pair.crt.strip() for pair in pairs[:-1]})
     if target == current:
         return text
-    settings.write(target, new.key if target.ca != current.ca else None)
+    documents = documents_in(text)
+    _ca_settings(documents, kind).write(target, new.key if target.ca != current.ca else None)
     return _dump(documents)
 
 

@@ -345,3 +345,10 @@ async def test_known_node_in_maintenance_mode_is_not_upgraded(memory):
     with pytest.raises(OperationError, match="is in maintenance mode, because it was reset or reinstalled"):
         await upgrade(memory, adopt=False)
     assert memory.changes == []
+
+
+async def test_hanging_pull_quotes_the_kernel_log(memory):
+    memory.hang("Pull")
+    memory["w1"].kernel_log.append(f'[talos] retrying error: failed to pull image "{IMAGE}": 401 Unauthorized')
+    message = await refusal(memory, "upgrade", "w1")
+    assert "401 Unauthorized" in message and "RegistryAuthConfig" in message
