@@ -24,6 +24,9 @@ _CASES_FILE["edits"] |= {
     "versions.contract": PREVIOUS_CONTRACT,
 }
 _SCHEMA = stack_schema()
+NEEDS_NO_PLATFORM = ("backup", "bootstrap", "imported", "remoteAccess", "secrets")
+"""The sections that read files or connect to other hosts, and that no resource of a platform depends on."""
+SLOW_SECTIONS = ("bootstrapNode", "kubelet", "manifests", "talosAccess")
 Location = tuple[str | int, ...]
 
 
@@ -112,6 +115,22 @@ def edited(kind: str, key: str) -> Any:
     else:
         del container[last]
     return cluster
+
+
+def deployable(topology):
+    kept = {key: value for key, value in topology.items() if key not in NEEDS_NO_PLATFORM}
+    return kept | {"secrets": {"generate": True}}
+
+
+def reduced(topology, *, has_volumes):
+    """Return a stack that previews faster. A worker without volumes shows that its VM is guarded for its own sake."""
+    kept = {key: value for key, value in deployable(topology).items() if key not in SLOW_SECTIONS}
+    if "c" in kept.get("zones", ()):
+        kept["zones"] = {"c": kept["zones"]["c"]}
+    if "nodes" in kept:
+        dropped = ("otherLinks",) if has_volumes else ("otherLinks", "volumes")
+        kept["nodes"] = [{key: node[key] for key in node if key not in dropped} for node in kept["nodes"][2:]]
+    return kept
 
 
 def one_platform_for_each(cases: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:

@@ -7,6 +7,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+import pulumi
 import pytest
 from google.protobuf.json_format import MessageToDict
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze, describe
@@ -29,6 +30,7 @@ from tests.components.every_key import (
     locations,
     one_platform_for_each,
     planned,
+    reduced,
     section,
     stack,
 )
@@ -36,6 +38,8 @@ from tests.components.mocked import requests
 
 pytestmark = pytest.mark.slow
 
+CREDENTIALS = [name for kind in KINDS.values() for name in kind.secrets]
+SECRETS = dict.fromkeys(("gitopsKey", "diskPassphrase", *CREDENTIALS), "key")
 SILENT: Mapping[str, str] = _CASES_FILE["silent"]
 """The keys whose change has no effect and produces no message, each with the reason."""
 
@@ -56,8 +60,7 @@ def original_resources(kind: str) -> Any:
 def resources(cluster: Any) -> Any:
     """Return what Pulumi diffs: the inputs of each resource, without the ignored ones."""
     cluster = {key: value for key, value in cluster.items() if key not in ("bootstrap", "secrets")}  # they read files
-    secrets = dict.fromkeys(("gitopsKey", "diskPassphrase", *KINDS[cluster["platform"]["kind"]].secrets), "key")
-    registrations = requests(cluster, secrets=secrets, preview=True)
+    registrations = requests(cluster, secrets=SECRETS, preview=True)
     result = {}
     for key, request in registrations.items():
         inputs: Any = MessageToDict(request.object)
@@ -82,6 +85,19 @@ def changes_patches(kind: str, key: str) -> bool:
     except TopologyError:
         return False
     return not findings and patch_texts(plan) != patch_texts(deployed(kind)[0])
+
+
+@cache
+def reduced_resources(kind: str) -> Any:
+    return resources(reduced(stack(kind), has_volumes=True))
+
+
+def changes_reduced_stack(kind: str, key: str) -> bool:
+    """Find the second most common effect with two of the four nodes."""
+    try:
+        return resources(reduced(edited(kind, key), has_volumes=True)) != reduced_resources(kind)
+    except pulumi.RunError:
+        return False
 
 
 def effect(kind: str, key: str) -> str:
@@ -121,7 +137,9 @@ def test_cases_cover_every_schema_key() -> None:
 
 @pytest.mark.parametrize(("kind", "key"), one_platform_for_each(CASES))
 def test_changing_key_has_effect_or_message(kind: str, key: str) -> None:
-    assert bool(changes_patches(kind, key) or effect(kind, key)) is (key not in SILENT)
+    assert bool(changes_patches(kind, key) or changes_reduced_stack(kind, key) or effect(kind, key)) is (
+        key not in SILENT
+    )
 
 
 @pytest.mark.search

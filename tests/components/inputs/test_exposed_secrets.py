@@ -147,7 +147,7 @@ def test_imported_secrets_that_git_would_commit_stop_the_first_update(project):
 
 @pytest.mark.parametrize("name", ["infra/secrets/prod/ca.key", "clusters/prod/ca.key"])
 def test_key_anywhere_in_the_repository_stops_an_update_unless_head_has_it(tmp_path, warnings, name):
-    project, file, key = tmp_path / "infra", tmp_path / name, generate_secrets().k8s.key
+    project, file, key = tmp_path / "infra", tmp_path / name, generate_secrets("v1.6").k8s.key
     (project / "patches").mkdir(parents=True)
     file.parent.mkdir(parents=True)
     file.write_text(key)
@@ -166,13 +166,13 @@ def test_key_anywhere_in_the_repository_stops_an_update_unless_head_has_it(tmp_p
     file.write_text(f"A comment\n{key}")
     preview(project, state="")
     assert "has a private key" in warnings[-1]
-    file.write_text(generate_secrets().k8s.key)
+    file.write_text(generate_secrets("v1.6").k8s.key)
     assert_stops()
 
 
 def test_copy_without_its_repository_can_still_repair_a_cluster(project, warnings):
     (project / ".gitignore").touch()
-    (project / "ca.key").write_text(generate_secrets().k8s.key)
+    (project / "ca.key").write_text(generate_secrets("v1.6").k8s.key)
     preview(project, state="")
     assert "has a private key" in warnings[-1]
 
@@ -183,7 +183,7 @@ def test_this_repository_has_no_private_key():
 
 @pytest.mark.parametrize("is_repository", [True, False])
 def test_keys_are_found_under_any_name_until_git_ignores_them(tmp_path, is_repository):
-    bundle = generate_secrets()
+    bundle = generate_secrets("v1.6")
     files = {"corp/ca.key": bundle.k8s.key, "corp/ca.crt": bundle.k8s.crt, "corp/etcd/ca.key": bundle.k8s.key}
     for name, text in {**files, "old secrets": secrets_yaml(), ".gitignore": "/pki/\n"}.items():
         (tmp_path / name).parent.mkdir(exist_ok=True)

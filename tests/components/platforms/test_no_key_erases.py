@@ -17,7 +17,7 @@ from talos_stacks.lifecycle.node_removal.spec import replacement_reasons
 from talos_stacks.simulator.fake_providers import values
 from talos_stacks.topology.platforms import PLATFORMS
 from tests.components import every_key
-from tests.components.every_key import edited, locations, one_platform_for_each, section
+from tests.components.every_key import deployable, edited, locations, one_platform_for_each, reduced, section
 from tests.components.platforms.plugin import StepError
 from tests.components.platforms.running import erased
 from tests.components.platforms.running import first_updates as first_updates
@@ -26,13 +26,10 @@ from tests.components.platforms.running import without_nodes as without_nodes
 
 pytestmark = pytest.mark.slow
 
-NEEDS_NO_PLATFORM = ("backup", "bootstrap", "imported", "remoteAccess", "secrets")
-"""The sections that read files or connect to other hosts, and that no resource of a platform depends on."""
 ONLY_IN_CONFIG = re.compile(r"\b(data|kubelet|link|manifests|oidc|otherLinks|proxy|registryMirrors|rollout)\.")
 """The sections whose single keys reach only the nodes. Each is still removed as a whole."""
 OF_DISKS = re.compile(r"nodes\.(\*|3)(\.(\w*[vV]olumes?|ephemeral|diskSize|retire|adopt)\b|$)")
 """The keys of the worker for which each platform has its own rules about data."""
-SLOW_SECTIONS = ("bootstrapNode", "kubelet", "manifests", "talosAccess")
 OTHER_ID = "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c99"
 WORKER_EDITS = {
     "bare-metal": {},
@@ -41,22 +38,6 @@ WORKER_EDITS = {
     "scaleway": {"rootVolume.type": {"rootVolume": {"size": 40, "type": "l_ssd"}}},
 }
 """Changes of the keys that the stacks with every key cannot set or change."""
-
-
-def deployable(topology):
-    kept = {key: value for key, value in topology.items() if key not in NEEDS_NO_PLATFORM}
-    return kept | {"secrets": {"generate": True}}
-
-
-def reduced(topology, *, has_volumes):
-    """Return a stack that previews faster. A worker without volumes shows that its VM is guarded for its own sake."""
-    kept = {key: value for key, value in deployable(topology).items() if key not in SLOW_SECTIONS}
-    if "c" in kept.get("zones", ()):
-        kept["zones"] = {"c": kept["zones"]["c"]}
-    if "nodes" in kept:
-        dropped = ("otherLinks",) if has_volumes else ("otherLinks", "volumes")
-        kept["nodes"] = [{key: node[key] for key in node if key not in dropped} for node in kept["nodes"][2:]]
-    return kept
 
 
 def with_value(kind, location, change):

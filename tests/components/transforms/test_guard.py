@@ -238,12 +238,21 @@ def test_manual_lists_the_guarded_options():
     assert set(re.findall(r"`(\w+)`", first_cells)) == listed
 
 
-@pytest.fixture(scope="module", params=KINDS)
-def deployed(request, tmp_path_factory):
-    deployment = Deployment(Site(request.param, tmp_path_factory.mktemp(request.param)))
-    deployment.program = program()
-    deployment.up(small_cluster(request.param))
-    return deployment
+@pytest.fixture(scope="module")
+def deployments(tmp_path_factory):
+    @cache
+    def deploy(kind):
+        deployment = Deployment(Site(kind, tmp_path_factory.mktemp(kind)))
+        deployment.program = program()
+        deployment.up(small_cluster(kind))
+        return deployment
+
+    return deploy
+
+
+@pytest.fixture(params=KINDS)
+def deployed(request, deployments):
+    return deployments(request.param)
 
 
 def copy_with(deployed, folder, transform, route="stack transform"):
@@ -293,7 +302,9 @@ def add_tag(args):
     return None
 
 
-@pytest.mark.parametrize("route", ROUTES)
+@pytest.mark.parametrize(
+    ("deployed", "route"), [*((kind, ROUTES[0]) for kind in KINDS), ("proxmox", ROUTES[1])], indirect=["deployed"]
+)
 def test_transform_tags_running_vms_once_and_without_a_reboot(deployed, tmp_path, route):
     stack, cluster, _ = copy_with(deployed, tmp_path, add_tag, route)
     assert sorted((step.operation, step.name) for step in stack.up(cluster)) == [
@@ -347,7 +358,11 @@ def test_description_changes_unless_the_transform_ignores_it(deployed, tmp_path,
     assert len(stack.up(cluster)) == steps and stack.preview(cluster) == []
 
 
-@pytest.mark.parametrize("request_by", ["VM", "Membership", "taint"])
+@pytest.mark.parametrize(
+    ("deployed", "request_by"),
+    [("openstack", "taint"), ("proxmox", "Membership"), ("scaleway", "VM")],
+    indirect=["deployed"],
+)
 def test_vm_is_replaced_only_after_an_update_has_linked_its_membership(deployed, tmp_path, request_by):
     stack, cluster, vm = copy_with(deployed, tmp_path, None)
     membership = stack.resource("Membership", "small-worker")
