@@ -12,7 +12,6 @@ from unittest.mock import AsyncMock, Mock, patch
 import httpx
 import pulumi
 import pytest
-from pulumi.runtime.mocks import MockMonitor
 
 from talos_stacks.cli.commands import destroy
 from talos_stacks.cli.commands.up import planning
@@ -106,13 +105,6 @@ class Scene:
         return self.restrict(request, httpx.Response(answer.status, content=answer.body, headers=dict(answer.headers)))
 
 
-def whole_urn(_, parent, kind, name):
-    """Pulumi's mocks name only the parent's type, and not those of all ancestors."""
-    ancestors = parent.split("::")[2] if parent else tokens.STACK
-    types = f"{ancestors}${kind}".removeprefix(f"{tokens.STACK}$")
-    return f"urn:pulumi:small::talos-stacks::{types}::{name}"
-
-
 @pytest.fixture(scope="module")
 def deployments(tmp_path_factory):
     @cache
@@ -121,8 +113,7 @@ def deployments(tmp_path_factory):
         stack.up(small_cluster(kind))
         return stack
 
-    with patch.object(MockMonitor, "make_urn", whole_urn):
-        yield deployed
+    return deployed
 
 
 @pytest.fixture(params=KINDS)

@@ -164,10 +164,6 @@ class OwnStack:
         stack = self
 
         class Monitor(RecordingMonitor):
-            def make_urn(self, parent, type_, name):
-                """Unlike its mocks, Pulumi leaves the stack's type out."""
-                return super().make_urn(parent, type_, name).replace(f"{tokens.STACK}$", "")
-
             def RegisterResource(self, request):  # noqa: N802 - the gRPC method name
                 response = super().RegisterResource(request)
                 if request.type != _SERVER:
