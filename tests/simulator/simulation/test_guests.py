@@ -2,6 +2,7 @@
 
 import pytest
 
+from talos_stacks.simulator import control
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.lab.overrides import check_guests
 from talos_stacks.simulator.stackfile import read
@@ -24,3 +25,13 @@ def test_stack_that_the_lab_cannot_serve_is_rejected(old, new, error, tmp_path):
     file.write_text(file.read_text().replace(old, new))
     with pytest.raises(LabError, match=error):
         check_guests(read("east", tmp_path), [read("west", tmp_path)], is_isolated=False)
+
+
+@pytest.mark.slow
+def test_added_stack_gets_its_machines_and_an_empty_state(lab):
+    write_stacks(lab.project, east=[], west=[])
+    result = lab("add", "east", "west")
+    assert result.returncode == 0, result.stdout + result.stderr
+    run = lab.run("east")
+    assert sorted(machine["name"] for machine in control.list_machines(at=run.socket)) == ["east-1", "west-1"]
+    assert sorted(file.stem for file in run.folder.glob("state/.pulumi/stacks/*/*.json")) == ["east", "west"]
