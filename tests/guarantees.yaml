@@ -41,8 +41,7 @@ Updates:
       - components/transforms/test_round_trip.py::test_transform_that_returns_its_input_changes_no_registration
       - components/transforms/test_guard.py::test_update_without_a_preview_replaces_no_vm_if_a_later_resource_would_lose_a_guard
       - components/transforms/test_guard.py::test_vm_is_replaced_only_after_an_update_has_linked_its_membership
-    later:
-      - e2e/test_transforms.py::test_transforms_keep_the_state_and_the_guards
+      - components/transforms/test_guard.py::test_transform_tags_running_vms_once_and_without_a_reboot
   - text: An update erases only the machines and volumes that its plan listed.
     every_run:
       - cli/test_up.py::test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk
@@ -304,8 +303,7 @@ Updates:
       - components/rollout/test_migration_gates.py::test_gate_blocks_while_a_kubeadm_node_holds_the_vip
       - lifecycle/kubeadm_removal/test_precautions.py::test_control_plane_is_drained_and_off_before_it_leaves_etcd
       - lifecycle/kubeadm_removal/test_precautions.py::test_nothing_is_written_while_another_member_is_down
-    later:
-      - e2e/test_kubeadm_migration.py::test_migration_survives_a_kill_and_a_blocked_drain
+      - e2e/test_kubeadm_migration.py::test_api_serves_the_old_kubeconfig_and_tokens_throughout_the_migration
   - text: Imported secrets join no kubeadm cluster that answers and that the stack does not describe.
     every_run:
       - components/test_imported_pki.py::test_program_stops_before_it_registers_a_resource
@@ -315,8 +313,8 @@ Updates:
     every_run:
       - components/test_cluster_from_pki.py::test_first_source_decides_whether_machines_are_blank_also_after_an_interruption
       - components/test_cluster_from_pki.py::test_cluster_takes_no_talos_ca_that_its_topology_does_not_import
-    later:
-      - e2e/test_existing_pki.py::test_guide_works_with_the_real_api_server
+      - e2e/test_own_machines.py::test_admin_conf_of_the_old_cluster_works
+      - cli/test_existing_pki.py::test_plan_announces_an_empty_cluster
   - text: A kubeadm node stays until its successor is ready, and the API servers can read each other's Secrets.
     every_run:
       - lifecycle/kubeadm_removal/test_precautions.py::test_machine_stays_until_the_node_of_its_successor_is_ready
@@ -363,14 +361,12 @@ Updates:
       - lifecycle/kubeadm_removal/test_revert.py::test_machine_that_was_not_powered_off_is_uncordoned
       - lifecycle/kubeadm_removal/test_revert.py::test_cordon_of_the_user_stays
       - lifecycle/kubeadm_removal/test_revert.py::test_pool_member_returns_with_its_settings_after_two_attempts
-    later:
-      - e2e/test_kubeadm_migration_faults.py::test_each_fault_stops_the_migration_until_it_is_fixed
+      - components/test_kubeadm_machines.py::test_machine_after_up_to_is_uncordoned_and_a_missing_one_is_reported
   - text: A kubeadm migration can go back.
     every_run:
       - components/changes/test_migration.py::test_reverted_nodes_can_migrate_again_one_by_one
       - lifecycle/kubeadm_removal/test_members.py::test_node_reverted_to_kubeadm_is_detected_and_not_reset
-    later:
-      - e2e/test_kubeadm_migration.py::test_rollback_works_while_a_kubeadm_control_plane_remains
+      - cli/node_commands/test_going_back.py::test_reset_uncordons_the_old_machine_before_its_own_drain
   - text: '`talos-stacks update` keeps the files that you changed.'
     every_run:
       - cli/test_update.py::test_changed_and_deleted_files_are_left_alone
@@ -528,24 +524,22 @@ Data:
     every_run:
       - components/test_composition.py::test_copy_registers_what_cluster_does
       - components/test_composition.py::test_composition_that_would_lose_a_guard_is_rejected
-    later:
-      - e2e/test_composed_cluster.py::test_copy_of_cluster_is_deployed_upgraded_and_shrunk_behind_the_gates
+      - components/test_composition.py::test_manual_shows_the_method_of_cluster
   - text: A program's own machine is replaced or deleted only if the update names its node.
     every_run:
       - components/test_own_machines.py::test_change_replaces_no_machine_that_is_not_named
       - components/test_own_machines.py::test_missing_entry_is_rejected_before_any_machine_is_registered
       - components/test_own_machines.py::test_new_boot_image_changes_only_machines_that_have_not_joined
       - components/test_own_machines.py::test_unfinished_replacement_continues_only_if_it_is_named_again
-      - e2e/test_own_machines.py::test_control_plane_machine_is_replaced_and_worker_is_removed
-    later:
-      - e2e/test_own_machines.py::test_revert_of_a_failed_replacement_erases_nothing
+      - e2e/test_own_machines.py::test_change_erases_no_machine_that_the_update_does_not_name
+      - e2e/test_own_machines.py::test_old_machine_can_be_kept_after_a_failed_replacement
   - text: A program's own machine is deleted only after its node has left the cluster.
     every_run:
-      - e2e/test_own_machines.py::test_control_plane_machine_is_replaced_and_worker_is_removed
+      - e2e/test_own_machines.py::test_vanished_machine_is_rebuilt_and_retired_node_leaves_before_its_machine
       - engine/plugin/test_membership.py::test_machine_is_deleted_first_only_in_its_turn
-    later:
-      - e2e/test_own_machines.py::test_all_machines_are_replaced_one_at_a_time
-      - e2e/test_own_machines.py::test_change_that_cannot_be_gated_touches_no_node
+      - e2e/test_own_machines.py::test_machines_are_replaced_one_at_a_time
+      - e2e/test_own_machines.py::test_machine_that_is_deleted_first_leaves_the_cluster_before_that
+      - components/test_own_machines.py::test_machine_that_cannot_be_gated_is_rejected
   - text: Deleting a node's entry from a stack file wipes nothing.
     every_run:
       - e2e/test_guarantees.py::test_deleted_entry_of_a_node_is_rejected_and_erases_nothing
@@ -1028,8 +1022,7 @@ Security:
   - text: A removed group cannot log in.
     every_run:
       - lifecycle/talos_access/test_resource.py::test_removed_groups_lose_access_despite_manual_edits
-    later:
-      - e2e/test_single_sign_on.py::test_removed_group_can_no_longer_log_in
+      - e2e/test_kubeadm_migration.py::test_update_ends_the_login_of_a_removed_group_and_syncs_only_its_own_objects
   - text: An impostor gets no configured node's config.
     every_run:
       - components/rollout/test_inspection_gates.py::test_machine_at_a_configured_nodes_address_gets_no_dry_run
@@ -1214,8 +1207,7 @@ The README's promises:
     every_run:
       - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
       - lifecycle/kubernetes_upgrade/test_run.py::test_each_component_changes_once_control_planes_first
-    later:
-      - e2e/test_real_kubernetes.py::test_killed_kubernetes_upgrade_resumes_and_applies_manifests
+      - e2e/test_kubeadm_migration.py::test_api_stays_available_in_a_kubernetes_upgrade
   - text: new addresses
     every_run:
       - components/rollout/test_address_moves.py::test_member_that_misses_thousands_of_writes_in_its_move_catches_up
@@ -1254,8 +1246,7 @@ The README's promises:
     every_run:
       - components/rollout/test_migration_order.py::test_each_node_joins_before_the_node_it_replaces_is_removed
       - lifecycle/kubeadm_removal/test_precautions.py::test_control_plane_is_drained_and_off_before_it_leaves_etcd
-    later:
-      - e2e/test_kubeadm_migration.py::test_migration_survives_a_kill_and_a_blocked_drain
+      - e2e/test_kubeadm_migration.py::test_killed_migration_keeps_every_object_and_a_pod_of_the_application
   - text: Changes can be rehearsed. `talos-stacks rehearse` deploys your last Git commit on simulated machines, and then applies your uncommitted changes. It writes a report such as this one
     every_run:
       - simulator/rehearsal/test_base.py::test_missing_base_has_a_reason

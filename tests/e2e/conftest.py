@@ -1,12 +1,10 @@
 """Fixtures that provide labs: shared by a module, or private to one test."""
 
-import json
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.e2e.support.kubeadm import cluster_configuration, migration_topology
 from tests.e2e.support.rehearsal import LAB_IMPORTS, Rehearsal
 
 
@@ -40,25 +38,6 @@ def rehearsal(tmp_path: Path) -> Iterator[Rehearsal]:
     """The example stack ``lab``, with its lab not yet started."""
     rehearsal = Rehearsal(tmp_path)
     try:
-        yield rehearsal
-    finally:
-        rehearsal.down()
-
-
-@pytest.fixture
-def migration(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Rehearsal]:
-    """A running kubeadm cluster and an undeployed stack that migrates it.
-
-    An indirect parameter is a function that changes the rehearsal and kubeadm's ClusterConfiguration before the start.
-    """
-    rehearsal, configuration = Rehearsal(tmp_path), cluster_configuration()
-    rehearsal.topology = migration_topology()
-    getattr(request, "param", lambda *_: None)(rehearsal, configuration)
-    (tmp_path / "kubeadm.yaml").write_text(json.dumps(configuration))
-    monkeypatch.setenv("LAB_KUBEADM", str(tmp_path / "kubeadm.yaml"))
-    rehearsal.save()
-    try:
-        rehearsal.start()
         yield rehearsal
     finally:
         rehearsal.down()

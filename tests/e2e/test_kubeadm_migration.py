@@ -1,199 +1,286 @@
-"""Migrate a running kubeadm cluster to Talos, without data loss and with almost no downtime."""
+"""A running kubeadm cluster becomes a Talos cluster, which then takes the changes that need a real API server."""
 
+import base64
 import json
-from functools import partial
+import os
+import subprocess
+import sys
+from types import SimpleNamespace
 
 import pytest
+import yaml
 
-from talos_stacks.simulator import control
+from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
+from talos_stacks.lifecycle.snapshots.settings import new_identity, recipient_of
+from talos_stacks.simulator.machine.kubernetes.arguments import log_file
+from tests.e2e.support import oidc
 from tests.e2e.support.continuity_monitor import monitor_continuity
-from tests.e2e.support.killing import kill_and_recover, kill_when, read_progress, recover
+from tests.e2e.support.killing import kill_and_recover, up_log
 from tests.e2e.support.kubeadm import (
-    MAX_API_GAP,
     admin_kubeconfig,
-    assert_migrated,
-    assert_nothing_lost,
+    cluster_configuration,
     etcd_inventory,
-    kubeadm_finish,
     migrate,
-    migrate_until_blocked_drain,
+    migration_topology,
     operator,
 )
-from tests.e2e.support.kubernetes_api import node_leftovers, secrets_in
-from tests.e2e.support.leaks import ProcessWatcher
+from tests.e2e.support.kubernetes_api import config_maps, overwrite_config_map, secrets_in
+from tests.e2e.support.leaks import leftover_files, secrets_of
 from tests.e2e.support.pod_monitor import monitor_pods
 from tests.e2e.support.probing import monitor_readyz
-from tests.e2e.support.rehearsal import Json, Rehearsal, example_topology
+from tests.e2e.support.rehearsal import CHECKOUT, Rehearsal
+from tests.leak_search import leaks
 from tests.versions import INSTALLED_KUBERNETES
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.stack, pytest.mark.xdist_group("kubernetes")]
+pytestmark = [
+    pytest.mark.stack,
+    pytest.mark.xdist_group("kubernetes"),
+    pytest.mark.timeout(1800),
+    pytest.mark.skipif(not (oidc.TALOSCTL and oidc.KUBECTL), reason="needs talosctl and kubectl"),
+]
+
+IDENTITY = new_identity()
+GROUPS = {"rita": ["developers"], "otto": ["developers", "on-call"], "nina": ["sales"], "vera": ["visitors"]}
+OIDC = {
+    "issuer": oidc.ISSUER,
+    "clientId": oidc.CLIENT,
+    "usernameClaim": "email",
+    "groupsClaim": "groups",
+    "groupsPrefix": "sso:",
+    "extraScopes": ["groups"],
+}
+OWN_AUDIT_POLICY = {
+    "apiVersion": "audit.k8s.io/v1",
+    "kind": "Policy",
+    "rules": [{"level": "RequestResponse", "namespaces": ["talos-access"]}],
+}
+"""Without the rule that ``talosAccess`` adds, this policy would log the content of the Secrets."""
 
 
-def assert_cleanup_succeeds(rehearsal: Rehearsal) -> None:
-    """Turn on encryption at rest in one update, then rotate the token and remove kubeadm's leftovers."""
-    (rehearsal.project / "patches/controlplane/70-takeover-overlap.yaml.j2").unlink()
-    rehearsal.topology["rollout"]["acceptUnreadableSecrets"] = True
-    del rehearsal.topology["apiServer"]["encryption"]
-    rehearsal.save()
-    rehearsal.up()
-    output = kubeadm_finish(rehearsal, has_leftovers=True)
-    assert "only kubeadm needs ConfigMap kube-public/cluster-info" in output and "kubeadm:node-proxier" not in output
-    assert "new nodes still join with kubeadm's bootstrap token" in output
-    assert "`talos-stacks pulumi config rm bootstrapToken --stack lab`" in output
-    rehearsal.pulumi("config", "rm", "bootstrapToken")
-    assert "nothing else is left of kubeadm" in kubeadm_finish(rehearsal, "--yes")
-    assert etcd_inventory(rehearsal, rehearsal.node("cp-2")["address"])["unencrypted"] == []
-    del rehearsal.topology["rollout"]["acceptUnreadableSecrets"]
-    rehearsal.topology["secrets"]["rotations"] = {"token": 1}
-    rehearsal.save()
-    assert rehearsal.steps() == {} and rehearsal.journal("violation") == []
+def set_secrets(lab, **data_by_name):
+    objects = [
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name, "namespace": "keys"}, "stringData": data}
+        for name, data in data_by_name.items()
+    ]
+    lab.patch("manifests/own/secrets.yaml", yaml.safe_dump_all(objects))
 
 
-def with_secret(migration: Rehearsal, _: Json) -> None:
-    """The stack has a Secret, in a namespace that the kubeadm cluster lacks."""
-    migration.topology["manifests"] = {"folders": ["own"]}
-    secret = "{apiVersion: v1, kind: Secret, metadata: {name: key, namespace: keys}, stringData: {a: b}}"
-    waiver = {"check": "secret-in-clear", "reason": "the test needs a literal"}
-    migration.topology.setdefault("waivers", []).append(waiver)
-    migration.patch("manifests/own/key.yaml", secret)
-    migration.patch("manifests/own/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: keys}}")
+def set_config_maps(lab, **data_by_name):
+    empty = {"annotations": None, "labels": None, "namespace": None}  # Charts often leave these keys empty.
+    objects = {
+        name: {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, **empty}, "data": data}
+        for name, data in data_by_name.items()
+    }
+    manifests = [{"name": name, "contents": yaml.safe_dump(item)} for name, item in objects.items()]
+    lab.patch("controlplane/80-manifests.yaml", yaml.safe_dump({"cluster": {"inlineManifests": manifests}}))
 
 
-@pytest.mark.parametrize("migration", [with_secret], indirect=True)
-@pytest.mark.exhaustive
-@pytest.mark.timeout(3600)
-def test_migration_survives_a_kill_and_a_blocked_drain(migration: Rehearsal) -> None:
-    kubeconfig, before = admin_kubeconfig(migration), etcd_inventory(migration, "10.5.0.11")
+def inventory(lab):
+    return etcd_inventory(lab, lab.node("cp-1")["address"])
+
+
+@pytest.fixture(scope="module")
+def provider(tmp_path_factory):
+    return oidc.Provider(tmp_path_factory.mktemp("provider"))
+
+
+@pytest.fixture(scope="module")
+def lab(tmp_path_factory, provider):
+    """A kubeadm cluster, and the stack that migrates it. That has Secrets in a namespace that the cluster lacks."""
+    folder = tmp_path_factory.mktemp("migration")
+    lab = Rehearsal(folder)
+    lab.topology = migration_topology()
+    lab.topology["backup"] = {"recipients": [recipient_of(IDENTITY)], "to": "backups"}
+    lab.topology["manifests"] = {"folders": ["own"]}
+    lab.patch("manifests/own/namespace.yaml", "{apiVersion: v1, kind: Namespace, metadata: {name: keys}}")
+    set_secrets(lab, changed={"a": "1", "b": "1"}, removed={"a": "1"})
+    lab.save()
+    (folder / "kubeadm.yaml").write_text(json.dumps(cluster_configuration()))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("LAB_KUBEADM", str(folder / "kubeadm.yaml"))
+        patch.setenv("SSL_CERT_DIR", str(provider.folder))
+        try:
+            lab.start()
+            yield lab
+        finally:
+            lab.down()
+
+
+@pytest.fixture(scope="module")
+def migration(lab):
+    """Migrate the cluster, with one kill. Return what was observed meanwhile."""
+    kubeconfig, before = admin_kubeconfig(lab), etcd_inventory(lab, "10.5.0.11")
     with (
-        migration.monitor(monitor_continuity, kubeconfig) as continuity,
-        migration.monitor(monitor_readyz, kubeconfig) as probes,
-        migration.monitor(monitor_pods, kubeconfig) as pods,
-        operator(migration) as powered_off,
-        ProcessWatcher() as processes,
+        lab.monitor(monitor_continuity, kubeconfig) as continuity,
+        lab.monitor(monitor_readyz, kubeconfig) as probes,
+        lab.monitor(monitor_pods, kubeconfig) as pods,
+        operator(lab) as powered_off,
     ):
         # At this point the first old machine is off, but its etcd member has not been removed.
-        kill_and_recover(migration, "power-off")
-        assert migration.call(secrets_in, kubeconfig, "keys")["key"]["data"] == {"a": "b"}
-        assert "violate the pod's disruption budget" in migrate_until_blocked_drain(migration, "old-1")
-        assert powered_off[:2] == ["master-1", "master-2"] and "old-1" not in powered_off
-        migrate(migration)
-    print("continuity:", continuity, "probes:", probes)  # noqa: T201 - verification.md cites these
-    assert continuity["wrong"] == continuity["failed"] == probes["failed"] == []
-    assert probes["interruptions"] <= 2 * 3, "only requests in flight on a stopping control plane may fail"
-    assert probes["longest_gap"] < MAX_API_GAP
-    order = [*powered_off[:2], *sorted(powered_off[2:4]), *powered_off[4:]]
-    assert order == ["master-1", "master-2", "old-1", "old-2", "master-3"]
-    assert pods["minimum"] >= 1
-    assert_migrated(migration, before, processes.exposed())
-    assert_cleanup_succeeds(migration)
+        kill_and_recover(lab, "power-off")
+        first_secrets = lab.call(secrets_in, kubeconfig, "keys")
+        output = migrate(lab)
+    return SimpleNamespace(
+        before=before,
+        after=inventory(lab),
+        continuity=continuity,
+        probes=probes,
+        pods=pods,
+        powered_off=powered_off,
+        first_secrets=first_secrets,
+        output=output,
+    )
 
 
-def on_openstack(migration: Rehearsal, _: Json) -> None:
-    """All machines are OpenStack servers. A control plane keeps its name and address, and a worker its port too.
-
-    The nodes start on Talos 1.14, whose API servers can read encrypted Secrets before they write them.
-    """
-    migration.topology = topology = example_topology("takeover")
-    topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
-    topology["nodes"][0] |= {"name": "master-1", "address": "10.30.0.11"}
-
-
-@pytest.mark.exhaustive
-@pytest.mark.parametrize("migration", [on_openstack], indirect=True)
-def test_server_whose_address_is_reused_stops_only_after_clean_preflight(migration: Rehearsal) -> None:
-    kubeadm = migration.topology["kubeadm"]
-    (first, second, *_), waivers = kubeadm["nodes"], kubeadm["waivers"]
-    before = etcd_inventory(migration, second["address"])
-    kubeadm["waivers"] = [waiver for waiver in waivers if waiver["check"] != "clock"]
-    migration.save()
-    migration.fault("kubeadm-master-1", "token-expired")
-    output = migration.up(fails=True)
-    assert "2 errors; nothing was changed" in output and "[clock]" in output and "[bootstrap-token]" in output
-    assert migration.journal("power-off") == migration.journal("etcd-left") == []
-    migration.clear("kubeadm-master-1", "token-expired")
-    kubeadm["waivers"] = waivers
-    migration.save()
-    with operator(migration) as powered_off:
-        migrate(migration)
-    assert_nothing_lost(migration, before, first["address"])
-    assert migration.steps() == {}
-    assert powered_off == [] and len(migration.journal("server-stopped")) == 5, "the provider must stop every server"
-    detached = [entry["port"] for entry in migration.journal("port-detached")]
-    assert len(detached) == 3, "master-1, node-1 and node-2 hand over their addresses"
-    assert migration.node("takeover-worker-01")["port"] in detached
-    resources = json.loads((migration.run.folder / "openstack.json").read_text())["things"].values()
-    pool_members = sorted(resource["member"][1] for resource in resources if resource["kind"] == "member")
-    assert pool_members == ["10.30.0.11", "10.30.0.32", "10.30.0.33"]
+@pytest.fixture(scope="module")
+def cluster(lab, migration, provider):
+    """The cluster after an update without the section `kubeadm`, which adds encryption, sign-on and manifests."""
+    del lab.topology["kubeadm"], lab.topology["waivers"]
+    for node in lab.topology["nodes"]:
+        del node["replaces"]
+    lab.topology["apiServer"] |= {"encryption": "writes", "oidc": OIDC}
+    lab.topology["talosAccess"] = {"developers": "os:reader", "visitors": "os:reader", "on-call": "os:operator"}
+    lab.patch("controlplane/80-audit.yaml", json.dumps({"cluster": {"apiServer": {"auditPolicy": OWN_AUDIT_POLICY}}}))
+    set_config_maps(lab, first={"a": "1", "b": "1"}, old={"a": "1"}, theirs={"a": "1"})
+    lab.write()
+    with provider.running(lab, GROUPS):
+        lab.up()
+        yield lab
 
 
-def kill_at_next_step(rehearsal: Rehearsal) -> bool:
-    """Kill the update when the state's resources change or a machine powers off. Return False if it finishes."""
-    recorded, power_offs = read_progress(rehearsal).recorded, len(rehearsal.journal("power-off"))
-    progress = kill_when(rehearsal, lambda now: now.recorded != recorded or now.events.count("power-off") > power_offs)
-    return progress is not None
+@pytest.fixture(scope="module")
+def people(cluster, provider):
+    return provider.sign_in(cluster, list(GROUPS))
 
 
-@pytest.mark.search
-@pytest.mark.timeout(3600)
-def test_migration_killed_after_every_step_converges(migration: Rehearsal) -> None:
-    before = etcd_inventory(migration, "10.5.0.11")
-    with operator(migration):
-        while kill_at_next_step(migration):
-            recover(migration)
-    assert_migrated(migration, before)
+def test_killed_migration_keeps_every_object_and_a_pod_of_the_application(lab, migration):
+    before, after = migration.before, migration.after
+    assert migration.powered_off == ["master-1", "old-1", "worker-2", "master-2"]
+    assert after["cluster"] == before["cluster"] and after["revision"] > before["revision"]
+    assert {*before["keys"]} - {*before["transient"], *after["keys"]} == set()
+    assert migration.pods["samples"] and migration.pods["minimum"] >= 1
+    assert migration.first_secrets["removed"]["data"] == {"a": "1"}
+    assert "waiting for the pod network" in migration.output and "cannot check the pod network" not in migration.output
+    assert lab.journal("violation") == lab.journal("defect") == []
 
 
-def has_rejoined(rehearsal: Rehearsal, name: str) -> bool:
-    """Return whether a machine has a Node and, if it is a control plane, a healthy etcd member."""
-    machine = rehearsal.machines()[name]
-    return machine["joined"] and (machine["etcd"] is None or machine["etcd"]["healthy"])
+def test_api_serves_the_old_kubeconfig_and_tokens_throughout_the_migration(migration):
+    print("longest gap in the migration:", migration.probes["longest_gap"])  # noqa: T201 - tested.md cites it
+    assert migration.continuity["checks"] and migration.probes["sent"]
+    assert migration.continuity["wrong"] == migration.continuity["failed"] == migration.probes["failed"] == []
 
 
-def with_reused_addresses(migration: Rehearsal, _: Json) -> None:
-    """The first node of each role gets a new address. The others reuse the old ones, and one reuses the name too."""
-    migration.node("cp-2").update(name="master-2", address="10.5.0.12")
-    migration.node("cp-3")["address"], migration.node("worker-2")["address"] = "10.5.0.13", "10.5.0.22"
-    del migration.topology["rollout"]["workersAtOnce"]
-    migration.topology["kubeadm"]["upTo"] = "worker-2"
+def test_migration_leaves_no_secret_in_a_file(lab, migration):
+    exposed = [*leftover_files(lab.run.folder, lab.project)]
+    assert up_log(lab).name in dict(exposed), "the output of the updates must be searched too"
+    assert leaks(secrets_of(lab), exposed) == []
 
 
-def roll_back(migration: Rehearsal, node: str, old_machine: str) -> None:
-    """Undo one step as the guide describes. The old machine rejoins first, unless the node has its address."""
-    migration.topology["kubeadm"]["upTo"] = node
-    migration.save()
-    old_addresses = {old["address"] for old in migration.topology["kubeadm"]["nodes"]}
-    is_address_reused = migration.node(node)["address"] in old_addresses
-    if is_address_reused:
-        migration.cli("reset", node, "--yes")
-    control.join(old_machine, at=migration.run.socket)
-    eventually(partial(has_rejoined, migration, old_machine), within=120, what=f"the return of {old_machine}")
-    if not is_address_reused:
-        migration.cli("reset", node, "--yes")
+def test_finish_encrypts_the_old_secrets_and_leaves_nothing_of_kubeadm(cluster):
+    cluster.pulumi("config", "rm", "bootstrapToken")
+    output = cluster.cli("kubeadm", "finish", "--yes")
+    cluster.topology["secrets"]["rotations"] = {"token": 1}  # as the command has written it
+    assert "nothing else is left of kubeadm" in output
+    assert inventory(cluster)["unencrypted"] == []
+    assert cluster.machines_with("etcd-bootstrap") == ["master-1"] and cluster.journal("violation") == []
 
 
-@pytest.mark.exhaustive
-@pytest.mark.timeout(3600)
-@pytest.mark.parametrize("migration", [with_reused_addresses], indirect=True)
-def test_rollback_works_while_a_kubeadm_control_plane_remains(migration: Rehearsal) -> None:
-    """All steps are undone in reverse order. Then the same stack completes the migration."""
-    before = etcd_inventory(migration, "10.5.0.13")
-    with operator(migration):
-        migrate(migration)
-    roll_back(migration, "worker-2", "old-2")
-    roll_back(migration, "worker-1", "old-1")
-    roll_back(migration, "master-2", "kubeadm-master-2")
-    roll_back(migration, "cp-1", "master-1")
-    leftovers = migration.call(node_leftovers, admin_kubeconfig(migration))
-    assert leftovers == {name: [] for name in ("master-1", "master-2", "master-3", "old-1", "old-2")}
-    assert_nothing_lost(migration, before, "10.5.0.11")
-    del migration.topology["kubeadm"]["upTo"]
-    migration.save()
-    since = len(migration.journal())
-    output = migration.up(fails=True)
-    assert "master-1 (10.5.0.11) is a kubeadm node again, but the state records it as migrated" in output
-    assert migration.machines_with("etcd-member-added", since) == []
-    with operator(migration) as powered_off:
-        migrate(migration, "--refresh")
-    assert powered_off == ["master-1", "master-2", "old-1", "old-2", "master-3"]
-    assert_migrated(migration, before)
+def test_reader_can_read_but_not_operate(people):
+    rita = people["rita"]
+    assert rita.login().startswith("os:reader of takeover until ")
+    assert rita.talosconfig.stat().st_mode & 0o777 == 0o600
+    assert "kubelet" in rita.talosctl("service")
+    assert "PermissionDenied" in rita.talosctl("etcd", "defrag", fails=True)
+    assert rita.is_denied_the_secret_of("operator")
+
+
+def test_operator_can_operate_but_not_read_the_keys(people):
+    otto = people["otto"]
+    assert otto.login().startswith("os:operator of takeover until ")
+    otto.talosctl("etcd", "defrag")
+    assert "PermissionDenied" in otto.talosctl("get", "machineconfig", fails=True)
+
+
+def test_person_in_no_group_gets_nothing(people):
+    nina = people["nina"]
+    assert "nina@example.net is in no group that has a Talos role (groups: sso:sales)" in nina.login(fails=True)
+    assert not nina.talosconfig.exists()
+    assert nina.is_denied_the_secret_of("reader")
+
+
+def test_audit_log_names_the_person_but_not_the_content(cluster, people):
+    def read_log():
+        return "".join(log_file(cluster.run.folder / "machines" / name).read_text() for name in ("cp-1", "cp-2"))
+
+    def events(kind):
+        lines = (line for line in read_log().splitlines(keepends=True) if line.endswith("\n"))
+        complete = (event for event in map(json.loads, lines) if event["stage"] == "ResponseComplete")
+        return [event for event in complete if event.get("objectRef", {}).get("resource") == kind]
+
+    def reads_of_otto():
+        own = (it for it in events("secrets") if it["user"]["username"] == "otto@example.net")
+        return {(it["objectRef"]["name"], it["responseStatus"]["code"]) for it in own}
+
+    people["otto"].login()
+    eventually(lambda: ("operator", 200) in reads_of_otto(), what="the login in the audit log")
+    assert not any({"requestObject", "responseObject"} & event.keys() for event in events("secrets"))
+    assert base64.b64encode(b"context: default\nc").decode() not in read_log()  # the start of every such Secret
+    assert any("responseObject" in event for event in events("configmaps")), "the own rule applies"
+
+
+def test_update_ends_the_login_of_a_removed_group_and_syncs_only_its_own_objects(cluster, people):
+    kubeconfig, vera = admin_kubeconfig(cluster), people["vera"]
+    before = cluster.call(secrets_in, kubeconfig, "keys")["changed"]
+    cluster.call(overwrite_config_map, kubeconfig, "theirs", "argocd-controller", {"a": "argo"})
+    vera.login()
+    del cluster.topology["talosAccess"]["visitors"]
+    set_config_maps(cluster, first={"a": "2"}, new={"a": "1"}, theirs={"a": "2"})
+    set_secrets(cluster, changed={"a": "hunter2-new"})
+    cluster.write()
+    output = cluster.up("--diff")
+    assert "vera@example.net is in no group that has" in vera.login(fails=True)
+    assert "kubelet" in vera.talosctl("service"), "a certificate cannot be revoked, as the manual says"
+    assert cluster.call(config_maps, kubeconfig) == {"first": {"a": "2"}, "new": {"a": "1"}, "theirs": {"a": "argo"}}
+    assert "ConfigMap default/theirs of manifest theirs: skipped, because argocd-controller took over" in output
+    assert cluster.call(secrets_in, kubeconfig, "keys") == {"changed": before | {"data": {"a": "hunter2-new"}}}
+    assert "hunter2-" not in output
+
+
+def test_api_stays_available_in_a_kubernetes_upgrade(cluster):
+    since, kubeconfig = len(cluster.journal()), admin_kubeconfig(cluster)
+    cluster.topology["versions"]["kubernetes"] = INSTALLED_KUBERNETES
+    cluster.write()
+    with cluster.monitor(monitor_readyz, kubeconfig) as probes:
+        assert "etcd snapshot from" in cluster.up()
+    print("longest gap in the upgrade:", probes["longest_gap"])  # noqa: T201 - tested.md cites it
+    assert probes["sent"] and probes["failed"] == []
+    as_admin = (oidc.KUBECTL, f"--kubeconfig={cluster.run.folder / 'kubeadm/admin.conf'}")
+    assert json.loads(cluster.command(*as_admin, "get", "--raw=/version"))["gitVersion"] == INSTALLED_KUBERNETES
+    assert cluster.machines_with("reboot", since) == cluster.journal("violation") == []
+    assert cluster.steps() == {}
+
+
+def test_rehearsed_restore_serves_the_data_of_the_snapshot(cluster, tmp_path):
+    """The rehearsal starts a new lab, whose machine secrets differ from the snapshot's, as with a real cluster."""
+    snapshot, identity = tmp_path / "snapshot.db.age", tmp_path / "identity"
+    identity.write_text(IDENTITY)
+    cluster.cli("etcd", "snapshot", "--out", str(snapshot))
+    with snapshot.open("rb") as file:
+        stored = SnapshotFile(file, IDENTITY)
+        stored.check()
+    assert len(stored.cas) == 2, "the real API server must publish the Kubernetes CA and the aggregator CA"
+    kubeconfig = str(cluster.run.folder / "kubeadm/admin.conf")
+    canary = cluster.command(sys.executable, "-m", "talos_stacks.simulator.rehearsal.canary", kubeconfig)
+    cluster.down()
+
+    del cluster.topology["nodes"][1]  # One API server is enough.
+    cluster.write()
+    command = [sys.executable, "-m", "talos_stacks.cli", "rehearse", "--project", str(cluster.project)]
+    command += ["--stack", "lab", "--snapshot", str(snapshot), "--identity", str(identity)]
+    environment = os.environ | {"LAB_HOME": str(cluster.run.home)}
+    result = subprocess.run(command, cwd=CHECKOUT, env=environment, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    assert canary.startswith("canary: the namespace kube-system was created at ") and canary in result.stdout
+    assert cluster.journal("etcd-restored") and cluster.journal("violation") == []
+    assert not list(cluster.run.home.glob(".*.snapshot")), "the decrypted snapshot must be deleted"

@@ -70,11 +70,6 @@ async def inventory(identity: EtcdIdentity, address: str, old_machines: list[str
     }
 
 
-async def remove_member(identity: EtcdIdentity, address: str, member_id: str) -> None:
-    """Do what ``etcdctl member remove`` does, with the same hexadecimal ID."""
-    await _connect(identity, address).remove(int(member_id, 16))
-
-
 async def write_canaries(identity: EtcdIdentity, address: str) -> dict[str, int]:
     """Write consecutively numbered keys until the test stops this monitor."""
     member, count = _connect(identity, address), 0

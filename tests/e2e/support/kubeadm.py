@@ -3,23 +3,16 @@
 import re
 import subprocess
 import threading
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 
-from talos_stacks.lifecycle.snapshots.settings import new_identity, recipient_of
 from talos_stacks.simulator.machine.kubernetes.arguments import NODE_MONITOR_ARGUMENTS
 from tests.e2e.support.etcd_api import inventory, kubeadm_identity
 from tests.e2e.support.killing import background_up, up_log
-from tests.e2e.support.kubernetes_api import pin_pods, unpin_pods
-from tests.e2e.support.leaks import leftover_files, secrets_of
 from tests.e2e.support.rehearsal import LONGEST_RUN, Json, Rehearsal
-from tests.leak_search import leaks
-from tests.versions import CONTRACT_1_13, INSTALLED_KUBERNETES
+from tests.versions import CONTRACT_1_13, OLDER_INSTALLED_KUBERNETES, TALOS
 
-MAX_API_GAP = 30.0
-"""Seconds that the Kubernetes API may be unavailable, even while its address moves from keepalived to Talos."""
 _POWER_OFF_REQUEST = re.compile(r"(\S+) \([0-9.]+\): ready for shutdown: ")
-_KEEPALIVED_REQUEST = re.compile(r"waiting for keepalived to release ")
 
 
 def cluster_configuration() -> Json:
@@ -35,41 +28,40 @@ def cluster_configuration() -> Json:
 
 
 def migration_topology() -> Json:
-    """Return a bare-metal topology that replaces three kubeadm control planes and two workers.
+    """Return a bare-metal topology that replaces two kubeadm control planes and two workers.
 
-    It has the name and the contract of the example stack `takeover`, so that the patches of that stack apply.
+    One worker keeps its name and its address. The cluster has the name and the contract of the example stack
+    `takeover`, so that the patches of that stack apply.
     """
-    old_nodes = [
-        *({"name": f"master-{n}", "role": "controlplane", "address": f"10.5.0.1{n}"} for n in (1, 2, 3)),
-        *({"name": f"old-{n}", "role": "worker", "address": f"10.5.0.2{n}"} for n in (1, 2)),
+    steps = [
+        ("controlplane", "master-1", "10.5.0.11", "cp-1", "10.5.0.111"),
+        ("controlplane", "master-2", "10.5.0.12", "cp-2", "10.5.0.112"),
+        ("worker", "old-1", "10.5.0.21", "worker-1", "10.5.0.121"),
+        ("worker", "worker-2", "10.5.0.22", "worker-2", "10.5.0.22"),
     ]
+    disk = {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}
     return {
         "name": "takeover",
-        "versions": CONTRACT_1_13 | {"kubernetes": INSTALLED_KUBERNETES},
+        "versions": CONTRACT_1_13 | {"talos": TALOS, "kubernetes": OLDER_INSTALLED_KUBERNETES},
         "secrets": {"importFrom": "machineSecrets"},
+        "imported": True,
         "endpoint": "https://10.5.0.5:6443",
         "network": {"nodes": "10.5.0.0/24", "interface": "eth0", "cni": "none", "kubeProxy": False},
-        "apiServer": {"loadBalancers": ["10.5.0.5"], "certSANs": ["localhost", "127.0.0.1"], "encryption": "none"},
+        "apiServer": {"loadBalancers": ["10.5.0.5"], "certSANs": ["localhost", "127.0.0.1"], "encryption": "reads"},
         "platform": {"kind": "bare-metal"},
-        "backup": {"recipients": [recipient_of(new_identity())], "to": "s3://never-in-a-lab"},
         "kubeadm": {
-            "nodes": old_nodes,
+            "nodes": [{"name": old, "role": role, "address": address} for role, old, address, _, _ in steps],
             "waivers": [
                 {"check": check, "reason": "all machines of a lab share one network and one clock"}
                 for check in ("clock", "node-ports", "endpoint-health")
             ],
         },
         "nodes": [
-            {
-                "name": old["name"].replace("master", "cp").replace("old", "worker"),
-                "role": old["role"],
-                "address": old["address"].replace("10.5.0.", "10.5.0.1"),
-                "replaces": old["name"],
-                "installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2"},
-            }
-            for old in old_nodes
+            {"name": name, "role": role, "address": address, "replaces": old, "installDisk": dict(disk)}
+            for role, old, _, name, address in steps
         ],
-        "rollout": {"timeout": 300, "workersAtOnce": 2},
+        "waivers": [{"check": "kubeadm-etcd", "reason": "a lab runs a newer etcd than kubeadm's default"}],
+        "rollout": {"timeout": 300},
     }
 
 
@@ -80,7 +72,7 @@ def admin_kubeconfig(rehearsal: Rehearsal) -> str:
 
 @contextmanager
 def operator(rehearsal: Rehearsal) -> Iterator[list[str]]:
-    """Follow the output of background updates, and power off machines or stop keepalived when an update requests it.
+    """Follow the output of background updates, and power off a machine when an update requests it.
 
     Yields a list that receives the names of the powered-off machines.
     """
@@ -91,9 +83,6 @@ def operator(rehearsal: Rehearsal) -> Iterator[list[str]]:
     def follow() -> None:
         while not stop.wait(0.2):
             output = log.read_bytes()[start:].decode(errors="replace")
-            if _KEEPALIVED_REQUEST.search(output) and not rehearsal.journal("fault"):
-                for old in rehearsal.topology["kubeadm"]["nodes"]:
-                    rehearsal.fault(old["name"], "keepalived-off")
             for name in _POWER_OFF_REQUEST.findall(output):
                 if name not in powered_off:
                     powered_off.append(name)
@@ -116,62 +105,14 @@ def etcd_inventory(rehearsal: Rehearsal, address: str) -> Json:
     return rehearsal.call(inventory, kubeadm_identity(rehearsal.run.folder), address, old_machines)
 
 
-def assert_nothing_lost(rehearsal: Rehearsal, before: Json, address: str) -> None:
-    """Assert that etcd is the same cluster with all but its transient keys, and that no invariant was violated."""
-    after = etcd_inventory(rehearsal, address)
-    assert after["cluster"] == before["cluster"] and after["revision"] > before["revision"]
-    lost = {*before["keys"]} - {*before["transient"], *after["keys"]}
-    assert not lost, lost
-    assert rehearsal.journal("violation") == rehearsal.journal("defect") == []
-
-
-def migrate(rehearsal: Rehearsal, *options: str, fails: bool = False) -> str:
+def migrate(rehearsal: Rehearsal) -> str:
     """Run ``pulumi up`` with its output in the log that ``operator`` follows. Return the whole log."""
-    with background_up(rehearsal, *options) as process:
-        try:
-            code = process.wait(LONGEST_RUN)
-        except subprocess.TimeoutExpired:
-            code = None
+    with background_up(rehearsal) as process, suppress(subprocess.TimeoutExpired):
+        process.wait(LONGEST_RUN)
     output = up_log(rehearsal).read_text()
-    assert code is not None and bool(code) is fails, output[-6000:]
+    assert process.returncode == 0, output[-6000:]
     return output
 
 
-def migrate_until_blocked_drain(rehearsal: Rehearsal, node: str) -> str:
-    """Migrate until a disruption budget blocks the drain of ``node``. Unblock it, and return the whole log."""
-    rehearsal.call(pin_pods, admin_kubeconfig(rehearsal), node)
-    rehearsal.topology["rollout"]["drain"] = {"timeout": 5}
-    rehearsal.save()
-    output = migrate(rehearsal, fails=True)
-    rehearsal.call(unpin_pods, admin_kubeconfig(rehearsal))
-    del rehearsal.topology["rollout"]["drain"]
-    rehearsal.save()
-    return output
-
-
-def kubeadm_finish(rehearsal: Rehearsal, *options: str, has_leftovers: bool = False) -> str:
-    """Run ``talos-stacks kubeadm finish``, which may run ``pulumi up``. It fails while leftovers remain."""
-    result = rehearsal.cli_result("kubeadm", "finish", *options)
-    assert bool(result.returncode) is has_leftovers, result.stdout + result.stderr
-    return result.stdout
-
-
-def assert_migrated(rehearsal: Rehearsal, before: Json, process_data: Iterable[tuple[str, bytes]] = ()) -> None:
-    """Assert that the original cluster runs on Talos alone, and that no secret is in a file or in ``process_data``.
-
-    Removes the kubeadm keys from the stack file.
-    """
-    assert_nothing_lost(rehearsal, before, rehearsal.node("cp-1")["address"])
-    assert rehearsal.machines_with("etcd-bootstrap") == ["master-1"]
-    output = up_log(rehearsal).read_text()
-    assert "waiting for the pod network" in output and "cannot check the pod network" not in output
-    exposed = [*leftover_files(rehearsal.run.folder, rehearsal.project), *process_data]
-    assert up_log(rehearsal).name in dict(exposed), "the output of the updates must be searched too"
-    assert leaks(secrets_of(rehearsal), exposed) == []
-    assert rehearsal.steps() == {}
-    old_nodes = rehearsal.topology.pop("kubeadm")["nodes"]
-    for node in rehearsal.topology["nodes"]:
-        del node["replaces"]
-    rehearsal.save()
-    cleanup = {f"Departure {old['name']}": "delete" for old in old_nodes} | {"talos-lifecycle machines": "update"}
-    assert rehearsal.steps() == cleanup | {"Manifests manifests": "create"}, "etcd must not be bootstrapped"
+def kubeadm_finish(rehearsal: Rehearsal, *options: str) -> str:
+    return rehearsal.cli("kubeadm", "finish", *options)

@@ -77,16 +77,6 @@ async def node_architectures(kubeconfig: str) -> dict[str, str]:
     return {node["metadata"]["name"]: node["metadata"]["labels"]["kubernetes.io/arch"] for node in items}
 
 
-async def wait_for_missed_heartbeats(kubeconfig: str, name: str) -> None:
-    """Wait until Kubernetes has noticed that a Node sends no heartbeats."""
-    async with asyncio.timeout(300):
-        while True:
-            with suppress(KubernetesError):
-                if any(node.name == name and not node.is_reporting for node in await _all_nodes(kubeconfig)):
-                    return
-            await asyncio.sleep(1)
-
-
 async def config_maps(kubeconfig: str) -> dict[str, dict[str, str]]:
     """Return the data of the ConfigMaps in the default namespace, except the one that Kubernetes creates."""
     async with connect(kubeconfig) as client:
@@ -121,21 +111,6 @@ async def wait_until_evictable(client: Client, name: str) -> None:
     async with asyncio.timeout(120):
         while (await client.get(f"{BUDGETS}/{name}")).get("status", {}).get("disruptionsAllowed") != 1:
             await asyncio.sleep(_POLL_INTERVAL)
-
-
-async def pin_pods(kubeconfig: str, node: str) -> None:
-    """Block the drain of a Node: the budget allows the second eviction only when the first pod runs elsewhere."""
-    async with connect(kubeconfig) as client:
-        for path, manifest in budgeted_workload("pinned", nodeSelector={"kubernetes.io/hostname": node}).items():
-            await client.post(path, manifest)
-        await wait_until_evictable(client, "pinned")
-
-
-async def unpin_pods(kubeconfig: str) -> None:
-    """Let the pods of ``pin_pods`` run on any Node."""
-    async with connect(kubeconfig) as client:
-        await client.merge(f"{DEPLOYMENTS}/pinned", {"spec": {"template": {"spec": {"nodeSelector": None}}}})
-        await wait_until_evictable(client, "pinned")
 
 
 async def scheduling_summary(kubeconfig: str) -> dict[str, Any]:

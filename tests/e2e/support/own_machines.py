@@ -1,12 +1,15 @@
-"""A project whose program creates its own machines, in a lab of its own.
+"""A project whose program creates its own machines, in a lab of its own."""
 
-``python -m tests.e2e.support.own_machines FOLDER`` writes it to FOLDER/project, for `talos-stacks lab run`.
-"""
-
+import os
+import runpy
 import shutil
-import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from copy import deepcopy
 from pathlib import Path
 from typing import Any
+
+from pulumi import automation
 
 from tests.e2e.support.rehearsal import Json, Rehearsal
 from tests.versions import DEFAULT
@@ -19,42 +22,45 @@ def replacing(*names: str) -> list[str]:
     return [word for name in names for word in ("--replace", f"**:Machine::{name}")]
 
 
-class OwnMachines(Rehearsal):
-    """Three control plane nodes and a worker. The stack file has no cluster, only the settings of ``PROGRAM``."""
+async def update_inline(project: str) -> None:
+    """Run the project's program as an inline program of the Automation API, for ``Rehearsal.call``."""
+    os.chdir(project)
 
-    def __init__(self, folder: Path) -> None:
+    def program() -> None:
+        runpy.run_path("__main__.py")
+
+    automation.Stack.select("lab", automation.LocalWorkspace(work_dir=project, program=program)).up()
+
+
+class OwnMachines(Rehearsal):
+    """The stack file has no cluster, only the settings of ``PROGRAM``."""
+
+    def __init__(self, folder: Path, machines: dict[str, Json]) -> None:
         super().__init__(folder)
         shutil.copy(PROGRAM, self.project / "__main__.py")
         shutil.rmtree(self.project / "patches")  # those of the example stacks
+        (self.project / "patches").mkdir()
         self.topology = {}
-        self.configure(controlPlanes=3, workers=1, versions=dict(DEFAULT), machines={})
-
-    def configure(self, **settings: Any) -> None:
-        """Set keys of the program's config."""
-        self.config |= {f"own:{key}": value for key, value in settings.items()}
+        self.config |= {"own:versions": dict(DEFAULT), "own:machines": machines}
         self.write()
 
     def change(self, *names: str, **settings: Any) -> None:
-        """Change settings of the machines of some nodes, or of ``all``."""
+        """Change settings of the machines of some nodes."""
         for name in names:
             self.config["own:machines"].setdefault(name, {}).update(settings)
         self.write()
 
-    def retire(self, name: str) -> None:
-        """Give a node `retire: true`, and drop its machine."""
-        self.configure(retired={name: self.machines()[self.members()[name]]["address"]})
-
-    def apply(self, *replaced: str) -> list[Json]:
-        """Run an update that replaces these nodes and must violate no invariant, and return its journal entries."""
-        start = len(self.journal())
-        self.up(*replacing(*replaced))
-        assert self.journal("violation") == []
-        return self.journal()[start:]
+    @contextmanager
+    def trying(self, name: str, **settings: Any) -> Iterator[None]:
+        """Change settings of a machine during the block."""
+        before = deepcopy(self.config)
+        self.change(name, **settings)
+        try:
+            yield
+        finally:
+            self.config = before
+            self.write()
 
     def members(self) -> dict[str, str]:
         """Return the machine of each node that has joined, such as ``cp-1.2`` for the first replacement of ``cp-1``."""
         return {machine["hostname"]: name for name, machine in self.machines().items() if machine["joined"]}
-
-
-if __name__ == "__main__":
-    OwnMachines(Path(sys.argv[1]))

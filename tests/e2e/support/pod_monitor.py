@@ -2,7 +2,6 @@
 
 import asyncio
 from contextlib import suppress
-from http import HTTPStatus
 
 from talos_stacks.clients.kubernetes import Client, KubernetesError
 from tests.e2e.support.kubernetes_api import budgeted_workload, server_url, wait_until_evictable
@@ -20,11 +19,7 @@ async def _running_pods(client: Client) -> int:
 
 async def _deploy(client: Client) -> None:
     for path, manifest in budgeted_workload(_NAME).items():
-        try:
-            await client.post(path, manifest)
-        except KubernetesError as error:
-            if error.status != HTTPStatus.CONFLICT:  # An earlier test on this cluster has created it.
-                raise
+        await client.post(path, manifest)
     while await _running_pods(client) < 2:
         await asyncio.sleep(INTERVAL)
     await wait_until_evictable(client, _NAME)

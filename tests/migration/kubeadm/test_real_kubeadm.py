@@ -15,7 +15,7 @@ from tests.oracle.library import COMPARED_RELEASES, query_library
 
 pytestmark = pytest.mark.needs("talos-library")
 
-RELEASES = [SHARED, *(pytest.param(path, marks=pytest.mark.exhaustive) for path in OTHERS)]
+RELEASES = [SHARED, *(pytest.param(path, marks=pytest.mark.search) for path in OTHERS)]
 
 
 def as_talosctl(target: Path) -> Bundle:

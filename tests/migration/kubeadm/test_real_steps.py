@@ -29,7 +29,7 @@ from tests.migration.kubeadm.real import SHARED, certificates, program
 from tests.simulator.machine.lab import etcd as etcd_program
 from tests.waiting import eventually
 
-pytestmark = pytest.mark.exhaustive
+pytestmark = [pytest.mark.needs("kubernetes"), pytest.mark.xdist_group("kubernetes")]
 OLD = "v1.13.9"
 
 
