@@ -61,9 +61,10 @@ test: setup $(if $(TESTS),wheels) ## run the quick tests, or any others: make te
 test-integration: setup $(TEST_TOOLS) ## run the other tests of every submission, with the stories that deploy whole stacks
 	@$(PYTEST) $(JUNIT) $(or $(TESTS),--tier integration)
 
+# Hypothesis marks its own tests, which then draw new examples too.
 .PHONY: test-search
 test-search: setup $(TEST_TOOLS) $(if $(TESTS),,default-kubernetes) ## run the searches with a fresh seed, before a release: make test-search [TESTS=tests/search] [SEED=7] [N=10]
-	@export SEED=$(or $(SEED),$$RANDOM); echo "==> the seed is $$SEED"; $(PYTEST) $(JUNIT) --tier search $(TESTS)
+	@export SEED=$(or $(SEED),$$RANDOM); echo "==> the seed is $$SEED"; $(PYTEST) $(JUNIT) -m "search or hypothesis" --tier fast --tier integration --tier search $(TESTS)
 
 PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,tutorial released_state upgrade repairs))
 .PHONY: test-pulumi
