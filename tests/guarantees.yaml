@@ -142,11 +142,10 @@ Updates:
       - e2e/test_platform_parity.py::test_first_update_fails_until_the_cloud_controller_has_a_valid_key
   - text: A first update that has failed is finished by the next one, and a failed pull is named.
     every_run:
-      - e2e/test_failed_first_update.py::test_each_correction_takes_the_update_to_its_next_stage
       - lifecycle/health/test_pulling.py::test_pull_that_still_fails_ends_the_wait_within_seconds
       - components/relay/test_bootstrap.py::test_accepted_bootstrap_counts_only_once_etcd_has_a_member
-    later:
-      - e2e/test_failed_first_update.py::test_time_servers_and_a_proxy_reach_every_node_with_one_reboot
+      - e2e/test_repairs.py::test_each_correction_takes_the_first_update_to_its_next_stage
+      - components/rollout/test_first_update.py::test_correction_before_the_bootstrap_reboots_each_node_once_without_a_drain
   - text: An interrupted update resumes.
     every_run:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
@@ -197,8 +196,7 @@ Updates:
       - e2e/test_guarantees.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - components/relay/test_bootstrap.py::test_etcd_on_another_control_plane_is_neither_bootstrapped_nor_restored
       - components/relay/test_bootstrap.py::test_nothing_starts_while_a_silent_control_plane_may_have_etcd
-    later:
-      - e2e/test_killed_first_update.py::test_repeatedly_killed_update_converges_with_one_bootstrap
+      - components/rollout/test_first_update.py::test_lost_etcd_is_bootstrapped_again_only_on_request
   - text: No command removes the lock of a process that runs on this host.
     every_run:
       - engine/test_lock_holders.py::test_any_program_keeps_its_lock_until_it_is_killed
@@ -207,8 +205,7 @@ Updates:
       - engine/recovery/test_recover.py::test_damaged_state_is_restored_only_when_its_lock_holder_is_dead
       - engine/recovery/test_recover.py::test_equal_host_name_alone_does_not_prove_that_an_update_has_ended
       - engine/recovery/test_recover_locks.py::test_running_update_keeps_its_lock_even_with_force
-    later:
-      - e2e/test_killed_first_update.py::test_recover_needs_force_while_the_lock_holder_may_be_alive
+      - engine/recovery/test_recover_locks.py::test_lock_of_another_host_is_removed_only_with_force
   - text: Someone else's cordon stays.
     every_run:
       - lifecycle/node/test_uncordon.py::test_update_ends_by_removing_only_our_stale_cordons
@@ -294,8 +291,8 @@ Updates:
       - e2e/test_guarantees.py::test_import_into_another_stack_changes_no_node
       - components/rollout/test_import_gate.py::test_other_config_on_any_node_stops_the_import
       - components/rollout/test_import_gate.py::test_comparison_comes_first_for_each_resource_that_can_change_a_node
+      - components/rollout/test_import_gate.py::test_nodes_that_match_the_stack_pass_unchanged
     later:
-      - e2e/test_import_cluster.py::test_first_update_after_import_changes_no_node
       - e2e/test_import_vms.py::test_proxmox_vms_are_imported_unchanged
   - text: The Kubernetes API stays available in a kubeadm migration.
     every_run:
@@ -336,8 +333,6 @@ Updates:
   - text: After an import, an upgrade, a raise of the contract and an added node change only what they should.
     every_run:
       - migration/talos/test_journey.py::test_each_step_after_an_import_changes_only_what_it_should
-    later:
-      - e2e/test_import_journey.py::test_imported_cluster_is_rehearsed_upgraded_raised_and_extended
   - text: An import that succeeds passes `check`.
     every_run:
       - migration/talos/test_manifests.py::test_import_writes_nothing_if_the_secrets_exceed_the_size_limit
@@ -574,8 +569,7 @@ Data:
       - components/rollout/test_inspection_gates.py::test_faults_of_all_new_machines_are_reported_once_with_their_hardware
       - components/rollout/test_faults.py::test_fault_stops_the_path_before_it_changes_the_node
       - components/rollout/test_inspection_gates.py::test_fault_of_one_new_machine_stops_the_installation_of_another
-    later:
-      - e2e/test_first_configuration.py::test_first_update_stops_at_each_broken_machine_and_resumes
+      - components/rollout/test_server_gate.py::test_earlier_installation_is_wiped_only_after_the_hardware_check
   - text: An installation over data needs that node's waiver.
     every_run:
       - lifecycle/inspection/test_fit.py::test_only_a_waiver_for_that_node_and_fault_allows_erasing
@@ -586,8 +580,8 @@ Data:
     every_run:
       - lifecycle/servers/test_spec.py::test_only_a_confirmed_server_loses_power
       - lifecycle/servers/test_run.py::test_advice_of_doctor_lets_up_boot_a_server_that_runs_something_else
-    later:
-      - e2e/test_redfish.py::test_servers_are_booted_replaced_and_powered_off
+      - components/rollout/test_server_gate.py::test_server_that_runs_something_else_stops_every_boot_until_it_is_confirmed
+      - cli/test_bmc_options.py::test_update_may_cut_the_power_of_the_named_servers_only
   - text: A BMC must manage the machine at its node's address.
     every_run:
       - lifecycle/servers/test_run.py::test_machine_at_the_address_must_be_the_server_of_the_bmc
@@ -694,8 +688,8 @@ Data:
       - components/test_deployed_cluster.py::test_provider_gets_the_removal_settings_of_the_update_that_retires_a_node
   - text: Plain Pulumi destroys the whole cluster, or nothing.
     every_run:
-      - e2e/test_plain_destroy.py::test_destroy_deletes_nothing_or_everything
       - engine/test_plain_destroy.py::test_one_protected_resource_keeps_the_whole_cluster
+      - e2e/test_repairs.py::test_plain_destroy_deletes_nothing_or_everything
   - text: On bare metal, a destroy keeps the secrets until it has seen a control plane node's reset.
     every_run:
       - cli/destroy/test_repetition.py::test_nodes_that_fall_silent_keep_their_secrets_until_they_return
@@ -820,9 +814,8 @@ Data:
     every_run:
       - advice/test_total_loss.py::test_restore_of_the_newest_snapshot_is_named_and_works
       - advice/test_total_loss.py::test_one_node_that_may_have_data_is_no_total_loss
-      - e2e/test_total_loss.py::test_update_stops_until_the_restore_that_it_names
-    later:
-      - e2e/test_total_loss.py::test_deleted_vm_of_the_only_control_plane_is_not_recreated_and_the_stack_can_be_destroyed
+      - e2e/test_repairs.py::test_update_stops_after_the_loss_of_etcd_until_the_restore_that_it_names
+      - advice/test_total_loss.py::test_one_machine_must_be_booted_if_all_are_deleted
   - text: A restore saves the current data first.
     every_run:
       - cli/etcd_restore/test_current_data.py::test_current_data_is_saved_before_the_first_reset
@@ -850,8 +843,7 @@ Data:
   - text: The quota of a full etcd can be raised during its alarm.
     every_run:
       - lifecycle/health/test_full_etcd.py::test_reboot_into_a_higher_quota_passes_the_gates_with_the_old_mirror_pods
-    later:
-      - e2e/test_repairs.py::test_quota_is_raised_during_the_alarm
+      - components/rollout/test_etcd_restart.py::test_higher_quota_reaches_every_member_during_an_alarm
   - text: After a restore, clients list their objects again, and each running worker has a Node.
     every_run:
       - cli/etcd_restore/test_run.py::test_deployed_worker_registers_again_although_the_stack_file_lacks_it
@@ -866,15 +858,11 @@ Data:
       - cli/test_rebuild.py::test_nodes_of_a_rejected_attempt_are_forgotten_and_the_update_may_erase_nothing
       - cli/test_rebuild.py::test_preview_that_erases_a_vm_stops_the_rebuild
       - cli/test_rebuild.py::test_node_that_the_update_would_install_stops_the_rebuild
-    later:
-      - e2e/test_repairs.py::test_node_that_is_left_out_after_a_rejected_rebuild_is_not_erased
-      - e2e/test_repairs.py::test_rebuild_corrects_memberships_that_have_no_config
   - text: A lost state can be rebuilt.
     every_run:
       - e2e/test_guarantees.py::test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased
       - cli/test_rebuild.py::test_stack_has_the_secrets_of_the_cluster_until_the_update_has_succeeded
-    later:
-      - e2e/test_repairs.py::test_lost_state_is_rebuilt_with_its_vms_and_rotated_secrets
+      - components/test_unfinished_state.py::test_rebuild_imports_the_secrets_and_repeats_no_rotation
   - text: A backup replaces a readable state only if you name that backup.
     every_run:
       - engine/recovery/test_recover_state.py::test_backup_replaces_a_readable_state_only_if_it_is_named
@@ -1097,14 +1085,11 @@ Security:
     every_run:
       - lifecycle/rotation/test_rotation.py::test_interrupted_rotation_of_all_secrets_resumes
       - lifecycle/rotation/test_etcd_ca.py::test_rotation_that_is_killed_after_every_apply_resumes
-    later:
-      - e2e/test_rotate_etcd_ca.py::test_killed_rotation_resumes_and_an_older_snapshot_is_still_restored
-      - e2e/test_rotate_ca.py::test_killed_rotation_resumes_with_the_same_new_secrets
+      - e2e/test_repairs.py::test_killed_rotation_of_all_secrets_resumes_with_the_same_new_ones_and_exposes_none
   - text: A rotation does not begin if a node would stop it.
     every_run:
       - components/rollout/test_rotation_preflight.py::test_rotation_does_not_begin_if_a_node_would_stop_it
-    later:
-      - e2e/test_rotate_ca.py::test_dead_node_keeps_a_rotation_from_beginning_until_it_is_replaced
+      - e2e/test_repairs.py::test_dead_nodes_keep_a_rotation_from_beginning_until_they_are_replaced_or_retired
   - text: An unreachable node stops a rotation while both CAs work.
     every_run:
       - lifecycle/rotation/test_rotation.py::test_dead_node_blocks_rotation_unless_it_is_being_removed
@@ -1223,14 +1208,12 @@ The README's promises:
   - text: CA rotation
     every_run:
       - lifecycle/rotation/test_rotation.py::test_interrupted_rotation_of_all_secrets_resumes
-    later:
-      - e2e/test_rotate_ca.py::test_killed_rotation_resumes_with_the_same_new_secrets
+      - e2e/test_repairs.py::test_killed_rotation_of_all_secrets_resumes_with_the_same_new_ones_and_exposes_none
   - text: etcd restores
     every_run:
       - cli/etcd_restore/test_resuming.py::test_restore_that_has_not_started_etcd_uploads_the_snapshot_again
       - cli/test_etcd.py::test_restore_goes_back_in_time_and_saves_the_current_data
-    later:
-      - e2e/test_repairs.py::test_only_control_plane_is_restored_to_an_empty_disk
+      - e2e/test_repairs.py::test_update_stops_after_the_loss_of_etcd_until_the_restore_that_it_names
   - text: for one cluster or many
     every_run:
       - cli/many_stacks/test_commands.py::test_all_plans_are_shown_and_confirmed_once
@@ -1240,8 +1223,7 @@ The README's promises:
     every_run:
       - e2e/test_guarantees.py::test_import_into_another_stack_changes_no_node
       - components/rollout/test_import_gate.py::test_other_config_on_any_node_stops_the_import
-    later:
-      - e2e/test_import_cluster.py::test_first_update_after_import_changes_no_node
+      - components/rollout/test_import_gate.py::test_nodes_that_match_the_stack_pass_unchanged
   - text: migrate a kubeadm cluster in place
     every_run:
       - components/rollout/test_migration_order.py::test_each_node_joins_before_the_node_it_replaces_is_removed

@@ -1,206 +1,211 @@
-"""Repairs that need a whole stack: a lost state, a full etcd, a lost control plane disk, and new names."""
+"""A cluster of servers with BMCs is created after two failures, repaired in three ways, and destroyed."""
 
 import json
 import re
+import shlex
+from types import SimpleNamespace
 
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.lifecycle.snapshots import settings
-from talos_stacks.state import StateIndex
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.state.resource import KINDS
+from tests.docs.outputs import assert_documented
 from tests.documents import document
-from tests.e2e.support import etcd_api
-from tests.e2e.support.lost_state import LostState
-from tests.e2e.support.patches import token_issuer
-from tests.e2e.support.rehearsal import Rehearsal, kind_and_name
-from tests.e2e.support.small import OPEN_FORWARDS, small_cluster
+from tests.e2e.support.etcd_api import read_canaries, talos_identity, write_canaries
+from tests.e2e.support.killing import kill_and_recover
+from tests.e2e.support.leaks import ProcessWatcher, leftover_files, secrets_of
+from tests.e2e.support.rehearsal import UP, Rehearsal
 from tests.e2e.support.talos_api import reset_node
-from tests.simulator.machine.etcd_load import MIB, quota_patch
+from tests.leak_search import leaks
+from tests.versions import DEFAULT
 from tests.waiting import eventually
 
-pytestmark = [pytest.mark.stack, pytest.mark.exhaustive]
+pytestmark = pytest.mark.stack
 
-CONTROL_PLANE, ADDRESS = "small-controlplane", "10.30.0.111"
-
-
-def use_small_cluster(rehearsal: Rehearsal, kind: str, **settings: object) -> None:
-    rehearsal.topology = small_cluster(kind) | {"rollout": {"timeout": 60}} | settings
-    rehearsal.save()
-
-
-def test_lost_state_is_rebuilt_with_its_vms_and_rotated_secrets(rehearsal: Rehearsal) -> None:
-    use_small_cluster(rehearsal, "proxmox", secrets={"rotations": {"talos": 1, "token": 1}})
-    with rehearsal.deployed():
-        lost = LostState(rehearsal)
-        assert "--talosconfig FILE` rebuilds the state" in rehearsal.cli("recover", fails=True)
-        output = lost.recover()
-        assert "rebuilt the state" in output and "etcd imported" in output, output
-        assert "etcd bootstrapped" not in output and ": configured" not in output
-        lost.assert_nothing_changed()
-        assert "nothing to rebuild" in lost.recover()
+CONTROL_PLANE, WORKER, SPARE = "controlplane-01", "worker-01", "worker-02"
+ADDRESS = "127.0.10.11"
+UNRELEASED = f"{DEFAULT['kubernetes'].rpartition('.')[0]}.95"
+BOOT = ["insert", "Cd", "On"]
+INSTALL = ["Hdd", "eject"]
+"""The emulator keeps a one-time boot override, so the update resets it."""
+DESTROY = ("destroy", "--yes", "--skip-preview", "--non-interactive")
 
 
-def test_rebuild_discards_new_secrets_and_stops_at_a_pending_change(rehearsal: Rehearsal) -> None:
-    use_small_cluster(rehearsal, "bare-metal")
-    with rehearsal.deployed():
-        lost = LostState(rehearsal)
-        rehearsal.pulumi("stack", "init", rehearsal.stack)
-        assert "already answers as another Kubernetes cluster" in rehearsal.up(fails=True)
-        # With an endpoint that is down, the update gets far enough to store new secrets.
-        use_small_cluster(rehearsal, "bare-metal", rollout={"timeout": 5}, endpoint="https://10.30.0.9:6443")
-        rehearsal.up(fails=True)
-        use_small_cluster(rehearsal, "bare-metal")
-        rehearsal.patch("all/90-pending.yaml", "machine: {env: {PENDING: 'yes'}}\n")
-        output = lost.recover(fails=True)
-        assert "discarded a state" in output and "has another config in machine.env" in output
-        (rehearsal.project / "patches/all/90-pending.yaml").unlink()
-        lost.recover()
-        lost.assert_nothing_changed()
+def server(name, octet):
+    bmc = {"url": f"https://{name}.bmc.invalid"}
+    return {"name": name, "role": name.partition("-")[0], "address": f"127.0.10.{octet}", "bmc": bmc}
 
 
-@pytest.mark.parametrize("kind", ["bare-metal", "proxmox"])
-def test_node_that_is_left_out_after_a_rejected_rebuild_is_not_erased(rehearsal: Rehearsal, kind: str) -> None:
-    use_small_cluster(rehearsal, kind, allowSchedulingOnControlPlanes=True)
-    with rehearsal.deployed():
-        lost = LostState(rehearsal)
-        rehearsal.patch("worker/90-pending.yaml", "machine: {env: {PENDING: 'yes'}}\n")
-        assert "has another config in machine.env" in lost.recover(fails=True)
-        (rehearsal.project / "patches/worker/90-pending.yaml").unlink()
-        del rehearsal.topology["nodes"][1]
-        rehearsal.save()
-        assert "rebuilt the state" in lost.recover()
-        assert rehearsal.steps() == {}
-        assert rehearsal.machines_with("reset") == rehearsal.machines_with("deleted") == []
+@pytest.fixture(scope="module")
+def history():
+    """The output of the commands that have created the cluster, and the events before each update."""
+    return SimpleNamespace(attempts=[], events=[])
 
 
-def test_rebuild_corrects_memberships_that_have_no_config(rehearsal: Rehearsal) -> None:
-    use_small_cluster(rehearsal, "bare-metal")
-    with rehearsal.deployed():
-        deployed = json.loads(rehearsal.pulumi("stack", "export"))
-        lost = LostState(rehearsal)
-        kinds = (tokens.CONFIGURATION_APPLY, tokens.RELEASE, tokens.BOOTSTRAP, tokens.KUBECONFIG)
-        resources = StateIndex.of_deployment(deployed["deployment"]).without(lambda item: item.type in kinds)
-        for membership in (item for item in resources if item["type"] == tokens.MEMBERSHIP):
-            membership["outputs"]["machineType"] = "worker"
-        deployed["deployment"]["resources"] = resources
-        (file := rehearsal.project / "state.json").write_text(json.dumps(deployed))
-        rehearsal.pulumi("stack", "init", rehearsal.stack)
-        rehearsal.pulumi("stack", "import", "--file", str(file))
-        assert "removed the nodes of an unfinished attempt" in lost.recover()
-        lost.assert_nothing_changed()
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory, history):
+    """`discover` boots two servers, and the first update boots a third. A snapshot is taken under write load."""
+    cluster = Rehearsal(tmp_path_factory.mktemp("repairs"))
+    disk = {"installDisk": cluster.topology["nodes"][0]["installDisk"]}
+    cluster.topology["nodes"] = [server(CONTROL_PLANE, 11) | disk, server(WORKER, 21) | disk]
+    cluster.write()
+    try:
+        cluster.start()
+        discover(cluster, history)
+        cluster.topology["nodes"].append(server(SPARE, 22) | disk)
+        cluster.save()
+        fail_twice_and_finish(cluster, history)
+        with cluster.monitor(write_canaries, talos_identity(cluster.run.folder), ADDRESS):
+            cluster.cli("etcd", "snapshot")
+        yield cluster
+    finally:
+        cluster.down()
 
 
-def add_openstack_ids(topology, ids):
-    topology["platform"]["network"] = {"id": ids["Network network"], "subnet": ids["Subnet subnet"]}
-    del topology["platform"]["externalNetwork"]
-    for node in topology["nodes"]:
-        node |= {"adopt": ids[f"Instance {node['name']}"], "port": ids[f"Port {node['name']}"]}
+def discover(cluster, history):
+    disks = {name: cluster.node(name).pop("installDisk") for name in (CONTROL_PLANE, WORKER)}
+    cluster.save()
+    history.discovery = cluster.cli("discover", "--boot", "--write")
+    history.doctor = cluster.cli_result("doctor").stdout
+    for name, disk in disks.items():
+        cluster.node(name)["installDisk"] = disk
 
 
-def add_scaleway_ids(topology, ids):
-    topology["platform"]["privateNetwork"] = ids["PrivateNetwork network"]
-    del topology["platform"]["gateway"]["ip"]
-    topology["platform"]["gateway"]["id"] = ids["PublicGateway gateway"]
-    kinds = {"id": "Server", "privateNic": "PrivateNic", "address": "Ip"}
-    for node in topology["nodes"]:
-        node["adopt"] = {key: ids[f"{kind} {node['name']}"] for key, kind in kinds.items()}
+def fail_twice_and_finish(cluster, history):
+    """The first attempt fails before the bootstrap, and the second after it."""
+
+    def update(*, fails, **topology):
+        cluster.topology |= topology
+        cluster.write()
+        history.events.append([entry["event"] for entry in cluster.journal()])
+        history.attempts.append(cluster.up(fails=fails))
+
+    cluster.patch("controlplane/71-flag.yaml", document("KubeAPIServerConfig", extraArgs={"no-such-flag": "1"}))
+    waivers = [{"check": "unknown-argument", "reason": "the API server is meant to fail"}]
+    update(fails=True, versions=DEFAULT | {"kubernetes": UNRELEASED}, waivers=waivers, rollout={"timeout": 180})
+    update(fails=True, versions=dict(DEFAULT))
+    (cluster.project / "patches/controlplane/71-flag.yaml").unlink()
+    update(fails=False, waivers=[])
+    history.events.append([entry["event"] for entry in cluster.journal()])
+    history.bmc_actions = {node["name"]: bmc_actions(cluster, node["name"]) for node in cluster.topology["nodes"]}
 
 
-@pytest.mark.parametrize(("kind", "add_ids"), [("openstack", add_openstack_ids), ("scaleway", add_scaleway_ids)])
-def test_cloud_gets_no_second_cluster_while_ids_are_missing(rehearsal: Rehearsal, kind, add_ids) -> None:
-    use_small_cluster(rehearsal, kind)
-    if kind == "scaleway":
-        rehearsal.topology |= OPEN_FORWARDS
-        rehearsal.topology["platform"] |= {"talosApi": {"open": "during-up"}}
-        rehearsal.save()
-    with rehearsal.deployed():
-        ids = {kind_and_name(item["urn"]): item.get("id", "").rpartition("/")[2] for item in rehearsal.state()}
-        lost = LostState(rehearsal)
-        for output in (lost.recover(fails=True), rehearsal.up(fails=True)):
-            assert "nodes[1].adopt: is missing, so the resource would be created again" in output
-        add_ids(rehearsal.topology, ids)
-        rehearsal.save()
-        lost.recover()
-        lost.assert_nothing_changed()
+def bmc_actions(cluster, name, since=0):
+    return [it["what"] for it in cluster.journal()[since:] if (it["event"], it["machine"]) == ("bmc-action", name)]
 
 
-@pytest.mark.parametrize("count", [1, 3])
-def test_quota_is_raised_during_the_alarm(rehearsal: Rehearsal, count: int) -> None:
-    use_small_cluster(rehearsal, "bare-metal")
-    nodes = rehearsal.topology["nodes"]
-    nodes += [
-        nodes[0] | {"name": f"small-cp-{index}", "address": f"10.30.0.11{index + 1}"} for index in range(1, count)
-    ]
-    if count > 1:
-        rehearsal.topology["network"] |= {"vip": "10.30.0.5", "interface": "eth0"}
-    rehearsal.save()
-    rehearsal.patch("controlplane/90-quota.yaml", quota_patch(4 * MIB))
-    with rehearsal.deployed():
-        since = len(rehearsal.journal())
-        identity = etcd_api.talos_identity(rehearsal.run.folder)
-        rehearsal.call(etcd_api.fill, identity, ADDRESS)
-        assert "NOSPACE" in rehearsal.cli_result("etcd", "status").stdout
-        rehearsal.patch("controlplane/90-quota.yaml", quota_patch(4096 * MIB))
-        assert "etcd has a NOSPACE alarm" in rehearsal.cli("up", "--yes")
-        control_planes = [node["name"] for node in nodes if node["role"] == "controlplane"]
-        assert sorted(rehearsal.machines_with("etcd-up", since)) == sorted(control_planes)
-        assert rehearsal.machines_with("boot", since) == []
-        assert "cleared the NOSPACE alarm" in rehearsal.cli("etcd", "disarm")
-        rehearsal.call(etcd_api.write, identity, ADDRESS)
-        rehearsal.cli("etcd", "status")
+def assert_matches_files(cluster):
+    status = json.loads(cluster.cli_result("status", "--output", "json").stdout)
+    assert (status["todo"], status["findings"]) == ([], [])
+    assert cluster.journal("violation") == cluster.journal("defect") == []
 
 
-def test_dead_node_retires_while_a_new_one_is_broken_and_each_update_fails(rehearsal: Rehearsal) -> None:
-    use_small_cluster(rehearsal, "proxmox", allowSchedulingOnControlPlanes=True)
-    with rehearsal.deployed():
-        dead = rehearsal.topology["nodes"][1]
-        new = dead | {"name": "new", "address": "10.30.0.131", "vmId": 931}
-        waiver = {"check": "unknown-argument", "reason": "a broken kubelet"}
-        rehearsal.topology["nodes"].append(new)
-        rehearsal.topology |= {"rollout": {"timeout": 15}, "waivers": [waiver]}
-        rehearsal.save()
-        rehearsal.patch("node/new/90-kubelet.yaml", document("KubeletConfig", extraArgs={"no-such-flag": "x"}))
-        rehearsal.cli("up", "--yes", fails=True)
-
-        rehearsal.power(dead["name"], "off")
-        dead["retire"] = True
-        rehearsal.save()
-        for _ in range(2):
-            output = " ".join(rehearsal.cli("up", "--yes", fails=True).split())
-            error = output.partition("error: ")[2]
-            assert "new: it has not passed its health gate since its last change; fix the cause or set `retire" in error
-            assert rehearsal.machines_with("deleted") == [dead["name"]]
-
-        new["retire"] = True
-        del rehearsal.topology["waivers"]
-        rehearsal.save()
-        (rehearsal.project / "patches/node/new/90-kubelet.yaml").unlink()
-        rehearsal.cli("up", "--yes")
+def request_rotation(cluster, *kinds):
+    counters = cluster.topology.setdefault("secrets", {}).setdefault("rotations", {})
+    counters |= {kind: counters.get(kind, 0) + 1 for kind in kinds}
+    cluster.write()
 
 
-def test_only_control_plane_is_restored_to_an_empty_disk(rehearsal: Rehearsal, tmp_path) -> None:
-    identity, snapshot = tmp_path / "identity", str(tmp_path / "snapshot.db.age")
-    identity.write_text(settings.new_identity())
-    backup = {"recipients": [settings.recipient_of(identity.read_text())], "to": "backups"}
-    use_small_cluster(rehearsal, "bare-metal", backup=backup, nodes=small_cluster("bare-metal")["nodes"][:1])
-    with rehearsal.deployed():
-        since = len(rehearsal.journal())
-        rehearsal.cli("etcd", "snapshot", "--out", snapshot)
-        rehearsal.call(reset_node, rehearsal.talosconfig(), ADDRESS, False)
-        eventually(lambda: rehearsal.machines_with("maintenance", since), what="maintenance mode")
-        with rehearsal.confirming(CONTROL_PLANE):
-            rehearsal.cli("etcd", "restore", snapshot, "--identity", str(identity), "--yes")
-        assert rehearsal.machines_with("etcd-restored") == [CONTROL_PLANE] and rehearsal.steps() == {}
+def stored_secrets(cluster):
+    """Return the secrets that rotations have generated, and the control plane's config, as the state has them."""
+    state = {(item["type"], item["urn"].rpartition("::")[2]): item for item in cluster.state(show_secrets=True)}
+    config = state[tokens.CONFIGURATION_APPLY, CONTROL_PLANE]["inputs"]["machineConfigurationInput"]["plaintext"]
+    generated = state.get((tokens.ROTATED_SECRETS, "rotated-secrets"), {}).get("outputs")
+    return generated, parse_configuration(json.loads(config))
 
 
-def test_new_name_and_endpoint_need_no_manual_state_edit(rehearsal: Rehearsal) -> None:
-    nodes, old = small_cluster("proxmox")["nodes"][:1], f"https://{ADDRESS}:6443"
-    use_small_cluster(rehearsal, "proxmox", nodes=nodes)
-    with rehearsal.deployed():
-        rehearsal.patch("controlplane/90-issuer.yaml", token_issuer(old))
-        rehearsal.topology["network"]["vip"] = "10.30.0.5"
-        rehearsal.topology["name"] = "renamed"
-        rehearsal.save()
-        assert "renamed small to renamed in the state" in rehearsal.cli("up", "--yes")
-        servers = re.findall(r"server: (\S+)", rehearsal.kubeconfig())
-        assert servers == ["https://10.30.0.5:6443"]
+def test_each_correction_takes_the_first_update_to_its_next_stage(cluster, history):
+    pull, flag, _ = history.attempts
+    assert f"cannot pull ghcr.io/siderolabs/kubelet:{UNRELEASED}: not found; correct versions.kubernetes" in pull
+    assert "kube-apiserver has exited; its last error: Error: unknown flag" in flag
+    assert [events.count("etcd-bootstrap") for events in history.events] == [0, 0, 1, 1]
+    assert_matches_files(cluster)
+
+
+def test_each_server_is_booted_once_by_discover_or_by_the_update_and_its_iso_is_ejected(cluster, history):
+    assert_documented("redfish-discover", history.discovery)
+    assert_documented("redfish-doctor", history.doctor)
+    discovered = history.events[0]
+    assert discovered.count("bmc-action") == 2 * len(BOOT) and {"wiped", "configuration"}.isdisjoint(discovered)
+    assert history.bmc_actions == {name: [*BOOT, *INSTALL] for name in (CONTROL_PLANE, WORKER, SPARE)}
+
+
+def test_dead_nodes_keep_a_rotation_from_beginning_until_they_are_replaced_or_retired(cluster):
+    since, (generated, old) = len(cluster.journal()), stored_secrets(cluster)
+    for name in (WORKER, SPARE):
+        cluster.power(name, "off")
+    cluster.topology["rollout"]["timeout"] = 5
+    request_rotation(cluster, "talos")
+    assert "nothing was changed: the rotation of the Talos CA needs every node" in cluster.up(fails=True)
+    assert stored_secrets(cluster)[0] == generated and cluster.machines_with("configuration", since) == []
+
+    cluster.topology["rollout"]["timeout"] = 180
+    cluster.node(SPARE)["retire"] = True
+    cluster.write()
+    cluster.cli("replace", WORKER, "--yes")
+    assert cluster.machines_with("wiped", since) == cluster.machines_with("installed", since) == [WORKER]
+    assert set(cluster.machines_with("bmc-action", since)) == {WORKER}
+    assert stored_secrets(cluster)[1].find("machine", "ca", "crt") != old.find("machine", "ca", "crt")
+    assert_matches_files(cluster)
+
+
+def test_killed_rotation_of_all_secrets_resumes_with_the_same_new_ones_and_exposes_none(cluster):
+    since = len(cluster.journal())
+    request_rotation(cluster, *KINDS)
+    with ProcessWatcher() as processes:
+        kill_and_recover(cluster, "configuration", 8)
+        generated, old = stored_secrets(cluster)
+        output = cluster.up()
+    generated_after, new = stored_secrets(cluster)
+    assert generated_after == generated, "a resumed update must not generate another CA"
+    for path in (("machine",), ("cluster",), ("cluster", "etcd")):
+        assert new.key_pair(*path, "ca").crt != old.key_pair(*path, "ca").crt and not new.find(*path, "acceptedCAs")
+    assert new.find("cluster", "token") != old.find("cluster", "token")
+    assert cluster.machines_with("reboot", since) == cluster.machines_with("bmc-request", since) == []
+    assert_matches_files(cluster)
+    exposed = [("the output", output.encode()), *leftover_files(cluster.run.folder, cluster.project)]
+    secrets = secrets_of(cluster)
+    assert "talos-stacks:bmcPassword" in secrets.values()
+    assert leaks(secrets, [*exposed, *processes.exposed()]) == []
+
+
+def test_update_stops_after_the_loss_of_etcd_until_the_restore_that_it_names(cluster):
+    since = len(cluster.journal())
+    cluster.call(reset_node, cluster.talosconfig(), ADDRESS, False)
+    eventually(lambda: cluster.machines_with("maintenance", since), what="maintenance mode")
+    with cluster.confirming(CONTROL_PLANE):  # Without a preview, the refresh stores that the node was reset.
+        error = cluster.pulumi(*UP, "--refresh", fails=True)
+    variable, *command = shlex.split(re.search(r"run `(\S+ [^`]*talos-stacks etcd restore [^`]+)`", error)[1])
+    assert variable.endswith(f"={CONTROL_PLANE}") and cluster.machines_with("configuration", since) == []
+
+    since = len(cluster.journal())
+    with cluster.confirming(CONTROL_PLANE):
+        cluster.cli("etcd", "restore", command[command.index("restore") + 1], "--yes")
+    assert "the state has it as reset" in cluster.up(fails=True)
+    cluster.cli("up", "--yes")
+    assert cluster.machines_with("etcd-restored", since) == [CONTROL_PLANE] and not cluster.machines_with(
+        "reset", since
+    )
+    canaries = cluster.call(read_canaries, talos_identity(cluster.run.folder), ADDRESS)
+    assert canaries and canaries == list(range(len(canaries))), "the snapshot must have all writes up to one moment"
+    assert_matches_files(cluster)
+
+
+def test_plain_destroy_deletes_nothing_or_everything(cluster):
+    """This test ends the cluster, so it comes last."""
+    since, urns = len(cluster.journal()), {item["urn"] for item in cluster.state()}
+    (kubeconfig,) = [urn for urn in urns if urn.endswith("::kubeconfig")]
+    cluster.pulumi(*DESTROY, "--exclude-protected")
+    assert "are protected" in cluster.pulumi(*DESTROY, "--continue-on-error", fails=True)
+    cluster.pulumi("state", "unprotect", "--yes", kubeconfig)
+    assert "are protected" in cluster.pulumi(*DESTROY, "--exclude-protected", fails=True)
+    target = ("--target", f"**::{WORKER}", "--target-dependents", "--continue-on-error")
+    assert "would leave a part of the cluster" in cluster.pulumi(*DESTROY, "--ignore-protect", *target, fails=True)
+    assert {item["urn"] for item in cluster.state()} == urns and cluster.machines_with("reset", since) == []
+
+    output = cluster.pulumi(*DESTROY, "--ignore-protect", "--refresh", "--parallel", "1")
+    assert "warning" not in output, output
+    assert cluster.state() == [] and cluster.journal("violation") == []
+    running = {node["name"] for node in cluster.topology["nodes"] if not node.get("retire")}
+    assert set(cluster.machines_with("reset", since)) == running
