@@ -1,5 +1,6 @@
 """What the program registers while its state is incomplete: after a failed first update, and during a rebuild."""
 
+import asyncio
 from dataclasses import replace
 from functools import cache
 from unittest.mock import AsyncMock
@@ -7,9 +8,11 @@ from unittest.mock import AsyncMock
 import pulumi
 import pytest
 from google.protobuf.json_format import MessageToDict
+from talos_stacks.components.relay import server
 from talos_stacks.components.state.migrations import StateReader
 from talos_stacks.components.update import checks
 
+from talos_stacks.components import bring_up_steps
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.rotation.spec import ALREADY_ROTATED
 from talos_stacks.machineconfig import make_plan
@@ -22,6 +25,7 @@ from tests.components.changes.support import deployed_resources
 from tests.components.mocked import requests
 from tests.components.platforms.sites import SECRETS
 from tests.e2e.support.small import small_cluster
+from tests.lifecycle.snapshots.files import snapshot
 from tests.reports import reported, request_report
 
 pytestmark = pytest.mark.slow
@@ -85,12 +89,26 @@ def test_running_cluster_is_upgraded_and_its_dead_nodes_are_removed_before_its_m
 def test_snapshot_that_cannot_be_restored_stops_a_new_cluster_and_no_bootstrapped_one(
     content, problem, tmp_path, monkeypatch
 ):
-    (snapshot := tmp_path / "snapshot").write_bytes(content)
-    cluster = small_cluster("bare-metal") | {"bootstrap": {"recoverFrom": str(snapshot)}}
+    (file := tmp_path / "snapshot").write_bytes(content)
+    cluster = small_cluster("bare-metal") | {"bootstrap": {"recoverFrom": str(file)}}
     with pytest.raises(pulumi.RunError, match=f"cannot be restored: .*{problem}"):
         preview(cluster)
-    deploy(cluster, monkeypatch)[0]["outputs"]["recoverFrom"] = str(snapshot)
+    deploy(cluster, monkeypatch)[0]["outputs"]["recoverFrom"] = str(file)
     assert ("Bootstrap", "bootstrap") in preview(cluster)
+
+
+def test_bootstrap_of_the_provider_restores_the_snapshot_of_the_stack_file(tmp_path, monkeypatch):
+    (file := tmp_path / "snapshot").write_bytes(snapshot())
+    relays = []
+    monkeypatch.setattr(bring_up_steps, "Relay", lambda *args: relays.append(server.Relay(*args)) or relays[-1])
+    preview(small_cluster("bare-metal") | {"bootstrap": {"recoverFrom": str(file)}})
+    (relay,) = relays
+    monkeypatch.setattr(server, "bootstrap_once", bootstrap := AsyncMock())
+    monkeypatch.setattr(relay, "_receive", AsyncMock(return_value=(None, None)))
+    monkeypatch.setattr(relay, "_run", lambda _, work: work(0))
+    asyncio.run(relay.__mapping__()["/machine.MachineService/Bootstrap"].func(AsyncMock()))
+    recovery = bootstrap.await_args.args[2]
+    assert (recovery.source, recovery.is_finished) == (str(file), False)
 
 
 def test_rebuild_imports_the_secrets_and_repeats_no_rotation():

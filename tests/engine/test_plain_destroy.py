@@ -1,4 +1,4 @@
-"""What the provider makes of the flags and the state of a plain destroy. tests/e2e/test_plain_destroy.py runs it."""
+"""What the provider makes of the flags and the state of a plain destroy. tests/e2e/test_repairs.py runs it."""
 
 import asyncio
 import errno

@@ -3,8 +3,6 @@
 import asyncio
 from unittest.mock import AsyncMock
 
-import pytest
-
 from talos_stacks.core import progress
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
 from talos_stacks.engine.plugin.process import EngineLog
@@ -74,12 +72,10 @@ def test_ctrl_c_is_explained_once(program):
     assert 'before hook "gate" failed: rpc error: code = Unavailable' in output
 
 
-@pytest.mark.exhaustive
 def test_ctrl_c_in_a_preview_needs_no_explanation(program):
     assert WARNING not in diagnostics(program(PROGRAM + CTRL_C)("preview"))
 
 
-@pytest.mark.exhaustive
 def test_command_explains_ctrl_c_itself(program, monkeypatch):
     monkeypatch.setenv(RELAYS_MESSAGES, "yes")
     assert WARNING not in diagnostics(program(PROGRAM + CTRL_C)(*UP))

@@ -135,50 +135,51 @@ async def test_failed_pull_of_the_installer_is_named_while_the_config_has_that_i
     assert failure is None if is_corrected else "correct versions.talos" in failure.hint
 
 
-class TestResuming:
-    @pytest.fixture
-    def resume(self, stack, monkeypatch):
-        memory = stack.deploy()
-        monkeypatch.setattr(observe, "admin_candidates", lambda _: [memory.credentials])
-        nodes = [
-            {"name": name, "role": machine.role, "address": machine.address, "installDisk": {"serial": "SYSTEM"}}
-            for name, machine in memory.machines.items()
-        ]
-        bare_metal = small_cluster("bare-metal") | {"network": {"nodes": "192.0.2.0/24"}, "nodes": nodes}
+@pytest.fixture
+def resume(stack, monkeypatch):
+    memory = stack.deploy()
+    monkeypatch.setattr(observe, "admin_candidates", lambda _: [memory.credentials])
+    nodes = [
+        {"name": name, "role": machine.role, "address": machine.address, "installDisk": {"serial": "SYSTEM"}}
+        for name, machine in memory.machines.items()
+    ]
+    bare_metal = small_cluster("bare-metal") | {"network": {"nodes": "192.0.2.0/24"}, "nodes": nodes}
 
-        async def resume(*resources, topology=None, **settings):
-            topology = topology or load(bare_metal | settings)
-            return await observe.resume_first_update(stack.state, StateIndex(resources), topology)
+    async def resume(*resources, topology=None, **settings):
+        topology = topology or load(bare_metal | settings)
+        return await observe.resume_first_update(stack.state, StateIndex(resources), topology)
 
-        return resume
+    return resume
 
-    async def test_lost_etcd_is_bootstrapped_again_only_on_request(self, stack, resume, monkeypatch):
-        lose_etcd(stack.memory)
-        with pytest.raises(pulumi.RunError, match="never bootstrapped twice") as error:
-            await resume(BOOTSTRAP)
-        monkeypatch.setenv("PULUMI_OPTION_REPLACE", ",".join(replaced_urns(str(error.value), [])))
-        assert not (await resume(BOOTSTRAP)).is_bootstrapped
 
-    @pytest.mark.parametrize("responds", [True, False])
-    async def test_etcd_that_may_have_data_keeps_its_bootstrap_even_on_request(
-        self, stack, resume, responds, monkeypatch
-    ):
-        stack.memory["cp1"].is_on = responds
-        monkeypatch.setenv("PULUMI_OPTION_REPLACE", BOOTSTRAP["urn"])
-        assert (await resume(BOOTSTRAP)).is_bootstrapped
+async def test_lost_etcd_is_bootstrapped_again_only_on_request(stack, resume, monkeypatch):
+    lose_etcd(stack.memory)
+    with pytest.raises(pulumi.RunError, match="never bootstrapped twice") as error:
+        await resume(BOOTSTRAP)
+    monkeypatch.setenv("PULUMI_OPTION_REPLACE", ",".join(replaced_urns(str(error.value), [])))
+    assert not (await resume(BOOTSTRAP)).is_bootstrapped
 
-    async def test_only_a_server_in_maintenance_mode_has_lost_its_config(self, stack, resume):
-        stack.memory["w1"].enter_maintenance()
-        assert (await resume()).uninstalled == {"w1"}
-        stack.start_update()
-        assert not (await resume(topology=stack.topology)).uninstalled, "a VM is installed from the start"
 
-    @pytest.mark.parametrize("is_imported", [False, True])
-    async def test_cluster_that_has_run_never_counts_as_uninstalled(self, stack, resume, is_imported):
-        stack.memory["w1"].enter_maintenance()
-        if is_imported:
-            stack.state = replace(stack.state, import_from="machineSecrets")
-        else:
-            stack.state = replace(stack.state, kubeconfig=("urn", "server"))
-        settings = {"secrets": {"importFrom": "machineSecrets"}} if is_imported else {}
-        assert await resume(BOOTSTRAP, **settings) is stack.state and stack.memory.calls == []
+@pytest.mark.parametrize("responds", [True, False])
+async def test_etcd_that_may_have_data_keeps_its_bootstrap_even_on_request(stack, resume, responds, monkeypatch):
+    stack.memory["cp1"].is_on = responds
+    monkeypatch.setenv("PULUMI_OPTION_REPLACE", BOOTSTRAP["urn"])
+    assert (await resume(BOOTSTRAP)).is_bootstrapped
+
+
+async def test_only_a_server_in_maintenance_mode_has_lost_its_config(stack, resume):
+    stack.memory["w1"].enter_maintenance()
+    assert (await resume()).uninstalled == {"w1"}
+    stack.start_update()
+    assert not (await resume(topology=stack.topology)).uninstalled, "a VM is installed from the start"
+
+
+@pytest.mark.parametrize("is_imported", [False, True])
+async def test_cluster_that_has_run_never_counts_as_uninstalled(stack, resume, is_imported):
+    stack.memory["w1"].enter_maintenance()
+    if is_imported:
+        stack.state = replace(stack.state, import_from="machineSecrets")
+    else:
+        stack.state = replace(stack.state, kubeconfig=("urn", "server"))
+    settings = {"secrets": {"importFrom": "machineSecrets"}} if is_imported else {}
+    assert await resume(BOOTSTRAP, **settings) is stack.state and stack.memory.calls == []

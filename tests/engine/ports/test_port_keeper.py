@@ -1,4 +1,4 @@
-"""The program's ports under the real Pulumi CLI, with a fake gateway. tests/e2e/test_plain_destroy.py has clusters."""
+"""The program's ports under the real Pulumi CLI, with a fake gateway."""
 
 import json
 
@@ -79,7 +79,6 @@ def events(folder):
     return list(dict.fromkeys((folder / "events").read_text().split()))
 
 
-@pytest.mark.exhaustive
 def test_preview_opens_nothing_and_an_update_closes_the_ports_after_its_deletions(ending_with, folder):
     pulumi = ending_with(DELETION)
     assert pulumi("preview").returncode == 0 and events(folder) == []
@@ -103,7 +102,6 @@ def test_ports_are_closed_before_pulumi_exits(ending, ending_with, folder):
     assert events(folder) == ["open", "close"]
 
 
-@pytest.mark.exhaustive
 def test_ports_are_closed_after_pulumi_is_killed(ending_with, folder):
     assert ending_with("os.kill(engine, signal.SIGKILL)")(*UP).returncode != 0
     eventually(lambda: events(folder) == ["open", "close"], what="closed ports")
@@ -118,7 +116,6 @@ def test_failure_to_close_is_shown_and_fails_the_update(ending, ending_with, fol
     assert "MAY STILL BE OPEN TO THE WHOLE INTERNET: the key is rejected" in result.stdout + result.stderr
 
 
-@pytest.mark.exhaustive
 def test_failure_to_open_stops_before_any_change(ending_with, folder):
     pulumi = ending_with(DELETION)
     (folder / "cannot-open").touch()

@@ -3,10 +3,18 @@
 import random
 from typing import Any
 
+import pytest
 import yaml
 
 from talos_stacks.machinery.secrets import encode_pem
 from tests.migration.talos.clusters import NAME, PLAIN, STATIC, OlderCluster, bundle, configurations
+from tests.search.seeds import dice_for, scaled
+
+
+def searched(name, count, *values):
+    """Return the cases of the search before a release. Each has the values, and then a seed."""
+    seeds = dice_for(name).sample(range(100, 10**6), scaled(count))
+    return [pytest.param(*values, seed, marks=pytest.mark.search) for seed in seeds]
 
 
 def _without(*fields: str) -> list[str]:

@@ -10,6 +10,7 @@ from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.releases.versions import parse_tag
 from talos_stacks.migration.talos import Machine
 from tests.migration.talos.clusters import MACHINES, PLAIN
+from tests.migration.talos.generated import searched
 from tests.migration.talos.journey import new_worker, upgrades_from
 from tests.migration.talos.offline_journey import OfflineJourney
 from tests.migration.talos.sources import CERTIFICATE_NAME, SOURCES, write_source
@@ -23,8 +24,7 @@ CI_SEEDS = {"cluster": 5, "talosctl": 9, "talhelper": 0, "topf": 6, "tofu": 24, 
 def cases(*sources):
     for source in sources:
         yield source, CI_SEEDS[source]
-        for seed in range(100 + SOURCES.index(source), 130, len(SOURCES)):
-            yield pytest.param(source, seed, marks=pytest.mark.exhaustive)
+        yield from searched(source, 3, source)
 
 
 def answer_for_nodes(configs, monkeypatch):

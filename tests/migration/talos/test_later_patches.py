@@ -11,6 +11,7 @@ from talos_stacks.migration.talos import Machine, SourcePatch, import_cluster
 from tests.documents import document
 from tests.machineconfig.stacks import write
 from tests.migration.talos.clusters import ExampleCluster, OlderCluster, bundle, installation
+from tests.migration.talos.generated import searched
 from tests.migration.talos.imported import import_example, write_import
 
 pytestmark = pytest.mark.slow
@@ -105,9 +106,7 @@ def add_worker(cluster):
     cluster["nodes"].append(cluster["nodes"][2] | {"name": "new", "address": "10.1.0.30"})
 
 
-@pytest.mark.parametrize(
-    "seed", [pytest.param(n, marks=[] if n in CI_SEEDS else pytest.mark.exhaustive) for n in range(24)]
-)
+@pytest.mark.parametrize("seed", [*CI_SEEDS, *searched("later patches", 20)])
 def test_new_entry_or_key_reaches_every_node(seed, tmp_path):
     chance = random.Random(seed)
     form = (OlderCluster, ExampleCluster)[seed % 2]

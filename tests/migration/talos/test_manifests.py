@@ -176,7 +176,7 @@ def project(tmp_path, monkeypatch) -> Project:
     return Project(tmp_path, monkeypatch)
 
 
-@pytest.mark.parametrize("words", [10, pytest.param(70_000, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize("words", [10, 70_000])
 def test_import_of_a_manifest_passes_check_and_can_be_repeated(project, words):
     large = kubernetes_object("ConfigMap", f"data: {{a: {'a ' * words}}}\r\n")
     project.use(older_with_manifest("---\n".join([ACCOUNT, large, SECRET])))

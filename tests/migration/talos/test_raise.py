@@ -14,7 +14,7 @@ from talos_stacks.machineconfig.diff import normalize_configs
 from talos_stacks.migration.talos import SourcePatch
 from talos_stacks.migration.talos.rederive import derivable_files
 from tests.migration.talos.clusters import MANIFEST, NAME, PLAIN, STATIC, OlderCluster
-from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs
+from tests.migration.talos.generated import ACCEPTED_CA, OTHER_CA, random_configs, searched
 from tests.migration.talos.imported import import_example
 from tests.migration.talos.raising import next_plan, raise_fully
 from tests.oracle.library import query_library
@@ -27,9 +27,7 @@ CLUSTER = OlderCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1
 PODS = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
 
 
-@pytest.mark.parametrize(
-    "seed", [pytest.param(n, marks=[] if n in CI_SEEDS else pytest.mark.exhaustive) for n in range(60)]
-)
+@pytest.mark.parametrize("seed", [*CI_SEEDS, *searched("raise", 40)])
 @pytest.mark.needs("talos-library")
 def test_random_cluster_needs_no_waiver_and_keeps_its_meaning(seed: int, tmp_path: Path) -> None:
     texts = random_configs(seed)

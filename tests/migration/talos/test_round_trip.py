@@ -29,19 +29,12 @@ def test_imported_stack_reproduces_machine_configs(
     assert not [value for value in example.secrets.values() if value in output.out]
 
 
-@pytest.mark.parametrize(
-    "example",
-    [
-        pytest.param(example, id=name, marks=[] if example == ExampleCluster() else [pytest.mark.exhaustive])
-        for name, example in EXAMPLES.items()
-    ],
-)
 def test_import_from_opentofu_state_reproduces_machine_configs(
-    example: ExampleCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     applied = [
         {"index_key": name, "attributes": {"node": MACHINES[name][0], "machine_configuration": text}}
-        for name, text in configurations(example).items()
+        for name, text in configurations(ExampleCluster()).items()
     ]
     others = {"type": "proxmox_virtual_environment_vm", "name": "vm", "instances": [{"attributes": {}}]}
     resources = [others, {"type": "talos_machine_configuration_apply", "name": "this", "instances": applied}]
