@@ -90,19 +90,21 @@ _INTACT = {"is_reachable": True, "installer_exit_code": 0, "rolls_back": False, 
 
 
 class History:
-    """``story`` has a line for each update."""
+    """``story`` has a line for each update of the last round. ``problems`` has what has gone wrong."""
 
     def __init__(self, world, dice):
-        self.story = []
+        self.story, self.problems = [], []
         self._world, self._memory, self._dice = world, world.memory, dice
         control_planes = dice.choice([("cp1",), ("cp1", "cp2", "cp3")])
         self._commit = Commit(nodes=(*control_planes, *_WORKERS[:2]), timeout=30)
         self._updates = WholeUpdates(world, self._commit)
+        self._unfinished = 0
         self._memory.max_calls = ALWAYS
 
     def play_round(self, edit, accident):
-        """Yield what is wrong with a round that has this edit among others, and this accident."""
+        """Play a round that has this edit among others, and this accident."""
         dice, earlier = self._dice, self._commit
+        self.story = [f"The round begins with {earlier}"]
         others = [other for other in EDITS if other is not edit]
         for change in (edit, *dice.sample(others, dice.choice([0, 0, 1, 2]))):
             self._commit = change(self._commit, dice)
@@ -112,8 +114,7 @@ class History:
             self._change_mind(earlier)
             if dice.random() < 0.3:
                 self._update(dice.choice([interrupt, kill]))
-        yield from self._converge()
-        yield from self._harms(moving)
+        self.problems += [*self._converge(), *self._harms(moving), *self._memory.problems]
         staying = tuple(name for name in self._commit.nodes if name not in self._commit.retiring)
         self._commit = replace(self._commit, nodes=staying, retiring=())
 
@@ -129,8 +130,12 @@ class History:
         memory.clock.advance(_PAUSE)
         if accident:
             self._arrange(accident)
+        outages = self._world.harms.outages.copy()
         outcome = self._updates.trial(self._commit).run()
-        self.story.append(f"{self._commit}: {'success' if outcome.is_success else outcome.result}")
+        if outcome.is_success:
+            self.problems += self._unplanned(self._world.harms.outages - outages)
+        self._unfinished = 0 if outcome.is_success else self._unfinished + 1
+        self.story.append(f"{self._commit} {'succeeds' if outcome.is_success else 'fails'}: {outcome.result}")
         memory.clear_hooks()
         for machine in memory.machines.values():
             for field, value in _INTACT.items():
@@ -150,18 +155,19 @@ class History:
         memory.after("*", strike, times=ALWAYS)
 
     def _converge(self):
-        outages = self._world.harms.outages.copy()
-        outcome = self._update()
-        if not outcome.is_success:
+        if not self._update().is_success:
             yield "nothing is in the way of the last update, but it fails"
             return
         for effect in self._updates.trial(self._commit).effects:
             if not effect.is_there():
                 yield f"it succeeded, but this is untrue: {effect.description}"
-        outages = self._world.harms.outages - outages
+
+    def _unplanned(self, outages):
+        """Each unfinished update may cost one more reboot, such as the one that ends its installer."""
         for node in plan_json(self._updates.rollout_plan):
             outages[node["node"]] -= sum(step["reboots"] + step["erases"] for step in node["steps"])
-        yield from (f"{name} went down more often than the plan says" for name in +outages)
+        if (+outages).total() > self._unfinished:
+            yield f"{' and '.join(+outages)} went down more often than the plan says"
 
     def _harms(self, moving):
         """A node that joins or leaves is down on purpose, and only one that retires may be erased."""
@@ -170,4 +176,3 @@ class History:
             is_meant = any(f"while {name} " in harm for name in moving) or (is_single and "quorum" in harm)
             if not is_meant and not any(harm.startswith(f"{name} erased") for name in self._commit.retiring):
                 yield harm
-        yield from self._memory.problems

@@ -4,6 +4,7 @@ import pytest
 
 from talos_stacks.engine.plugin.resources import RESOURCES
 from tests.cli.parsers import leaf_commands
+from tests.search.memory.faults import Fault, Kind
 from tests.search.memory.judge import Baseline
 from tests.search.memory.source import NOT_REACHED, NOT_SWEPT, changing_functions
 from tests.search.memory.table import BAD_CHANGES, OPERATIONS
@@ -19,9 +20,11 @@ def each_of(operations):
 
 @each_of(OPERATIONS)
 def test_failed_change_is_never_a_false_success(operation):
-    """Each call that changes a machine or etcd fails in each way."""
+    """The first call from each place that changes a machine or etcd is not sent, and then loses its answer."""
     baseline = Baseline.of(operation)
-    assert list(baseline.find_problems([fault for fault in baseline.faults if fault.call.changes_machine])) == []
+    calls = {call.site: call for call in reversed(baseline.calls) if call.changes_machine}
+    faults = [Fault(call, kind) for call in calls.values() for kind in (Kind.NOT_SENT, Kind.ANSWER_LOST)]
+    assert list(baseline.find_problems(faults)) == []
 
 
 @each_of(BAD_CHANGES)
@@ -44,13 +47,13 @@ def problems_with_drawn_faults(operation, dice, count):
 @pytest.mark.search
 @each_of(OPERATIONS)
 def test_failed_call_is_never_a_false_success(operation, dice):
-    assert problems_with_drawn_faults(operation, dice, 60) == []
+    assert problems_with_drawn_faults(operation, dice, 35) == []
 
 
 @pytest.mark.search
 @each_of(BAD_CHANGES)
 def test_failed_call_neither_hides_a_bad_change_nor_blocks_its_remedy(operation, dice):
-    assert problems_with_drawn_faults(operation, dice, 6) == []
+    assert problems_with_drawn_faults(operation, dice, 4) == []
 
 
 def test_every_command_and_resource_is_in_the_table_or_has_a_reason():

@@ -16,5 +16,6 @@ def test_every_round_converges_without_harm(dice):
     with new_world() as world:
         history = History(world, dice)
         for edit, accident in rounds:
-            if problems := list(history.play_round(edit, accident)):
-                pytest.fail("\n".join([*history.story, *problems]), pytrace=False)
+            history.play_round(edit, accident)
+            if history.problems:
+                pytest.fail("\n".join([*history.story, *history.problems]), pytrace=False)

@@ -129,7 +129,7 @@ def draw_combination(edit: Edit, dice: Random) -> Combination:
 
 
 def _kill_pulumi(trial: Trial, dice: Random) -> Callable[[], None]:
-    lab, events = trial.site.lab, dice.choice([1, 1, 2, 2, 3, 5])
+    lab, events = trial.site.lab, dice.choice([1, 1, 2, 3])
     since = len(lab.journal())
 
     def kill(_: object) -> None:

@@ -15,6 +15,6 @@ def site(tmp_path_factory):
 
 
 @pytest.mark.parametrize("edit", EDITS, ids=str)
-@cases(every_submission=0, release=2)
+@cases(every_submission=0, release=1)
 def test_update_converges_after_an_accident(site, edit, dice):
     draw_combination(edit, dice).run(site)

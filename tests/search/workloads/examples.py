@@ -1,4 +1,4 @@
-"""Scenarios that have once broken a promise."""
+"""Scenarios that have once broken a promise, or that show a broken rule."""
 
 from tests.search.workloads.scenario import (
     Attempt,
@@ -27,6 +27,18 @@ EXAMPLES = {
         kind=Kind.REBOOT,
         fault=Fault(Effect.LOST_LABEL, ("web",), _NODES),
         attempts=(Attempt(Reaction.WRONG, Kind.CONFIG, skips=("w2",)), Attempt(Reaction.FIX)),
+    ),
+    "healthy-node-of-a-batch": Scenario(
+        workers=4,
+        at_once=2,
+        workloads=(
+            Workload("web", replicas=3, avoids=("w2",), has_budget=True),
+            Workload("cni", "DaemonSet"),
+            Workload("db", replicas=1, avoids=("w1", "w3", "w4")),
+        ),
+        kind=Kind.REBOOT,
+        fault=Fault(Effect.CRASH, ("web",), ("w3",)),
+        attempts=(Attempt(Reaction.REPEAT), Attempt(Reaction.REPEAT), Attempt(Reaction.RIGHT, Kind.UPGRADE)),
     ),
     "scale-event": Scenario(
         workers=4,
