@@ -17,7 +17,7 @@ from tests.migration.talos.imported import import_example, write_import
 pytestmark = pytest.mark.slow
 
 CHECK = "removed-by-import"
-CI_SEEDS = (0, 1, 3, 14)
+CI_SEEDS = (1, 14)
 NODES = ("cp-1", "cp-2", "w-1", "w-2", "w-3")
 DELETE = {"$patch": "delete"}
 

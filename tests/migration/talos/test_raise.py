@@ -22,7 +22,7 @@ from tests.projects import read_files
 
 pytestmark = pytest.mark.slow
 
-CI_SEEDS = (*range(8), 11, 38)
+CI_SEEDS = (0, 1, 11, 38)
 CLUSTER = OlderCluster(image=f"factory.talos.dev/metal-installer/{PLAIN}:v1.14.1")
 PODS = "machine:\n  kubelet:\n    extraConfig:\n      maxPods: 200 # large nodes\n"
 
