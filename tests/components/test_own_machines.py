@@ -130,6 +130,18 @@ def test_held_machine_does_not_hang_a_program_that_ends_early():
         preview(nonsense=1)
 
 
+def test_machine_whose_input_fails_does_not_hang_the_cluster():
+    def fail(_):
+        raise pulumi.RunError("no such image")
+
+    def create(name):
+        image = pulumi.Output.from_input(name).apply(fail)
+        return pulumi.CustomResource("any:index:Server", name, {"image": image}, ts.machine_options())
+
+    with pytest.raises(pulumi.RunError, match="no such image"):
+        preview(create)
+
+
 def test_error_after_a_machines_step_does_not_claim_that_nothing_has_changed(monkeypatch):
     monkeypatch.setattr(
         planning, "current_program", lambda: ProgramRegistry(machines=SimpleNamespace(has_changed=True))
