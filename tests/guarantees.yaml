@@ -75,8 +75,7 @@ Updates:
       - components/rollout/test_hooks.py::test_control_planes_change_one_at_a_time
       - components/rollout/test_dependencies.py::test_machine_of_a_worker_follows_the_control_planes
       - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
-    later:
-      - e2e/test_rollout.py::test_control_planes_change_one_at_a_time_and_workers_last
+      - e2e/test_upgrade.py::test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time_limit
   - text: etcd keeps quorum.
     every_run:
       - lifecycle/health/test_quorum.py::test_check_matches_model_and_never_violates_invariants
@@ -102,7 +101,6 @@ Updates:
   - text: Configs, upgrades, VM changes, offline migrations, volume growth, shared drains, moves and `reboot` pass the same gates.
     every_run:
       - components/rollout/test_faults.py::test_fault_stops_the_path_before_it_changes_the_node
-      - components/rollout/test_faults.py::test_every_ci_run_has_each_path_and_each_fault
   - text: A dead worker stops only other workers, and no move that has started.
     every_run:
       - components/rollout/test_faults.py::test_dead_worker_stops_no_control_plane
@@ -130,8 +128,7 @@ Updates:
       - components/rollout/test_faults.py::test_upgrade_and_config_share_one_drain_and_one_reboot
       - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
       - lifecycle/rollout/test_plan.py::test_held_node_takes_no_step_and_lists_what_it_misses
-    later:
-      - e2e/test_one_outage.py::test_resize_and_both_upgrades_take_one_drain_and_spare_a_held_vm
+      - components/rollout/test_held_nodes.py::test_held_worker_misses_an_upgrade_and_a_config_and_then_takes_both_in_one_outage
   - text: A first update ends only when the cluster can run pods, as far as the stack installs what that takes.
     every_run:
       - lifecycle/rollout/test_usable_cluster.py::test_every_node_must_register_and_the_endpoint_must_answer
@@ -157,10 +154,9 @@ Updates:
       - e2e/test_guarantees.py::test_reverted_files_undo_a_killed_update
       - components/update/test_unfinished_update.py::test_program_stops_at_an_obstacle_that_it_has_found
       - components/update/test_unfinished_update.py::test_preview_plans_from_the_config_that_the_unfinished_update_has_applied
-    later:
-      - e2e/test_revert.py::test_reverted_patch_leaves_the_node_that_booted_it_in_the_reboot_of_its_downgrade
-      - e2e/test_revert.py::test_node_moves_back_after_a_move_that_was_killed_in_its_reboot
-      - e2e/test_revert.py::test_plain_pulumi_undoes_a_killed_update
+      - e2e/test_upgrade.py::test_reverted_files_undo_an_upgrade_that_was_killed_in_its_first_reboot
+      - components/rollout/test_reverts.py::test_node_moves_back_after_a_move_that_was_interrupted_in_its_reboot
+      - components/rollout/test_reverts.py::test_revert_undoes_what_the_state_lacks_and_blames_nobody_else
   - text: Whichever remote call fails, an operation and its repetition either have their effect or say that they have not.
     every_run:
       - search/memory/test_calls.py::test_failed_change_is_never_a_false_success
@@ -175,8 +171,7 @@ Updates:
     every_run:
       - components/rollout/test_faults.py::test_last_check_names_a_dead_node_and_fails_only_for_one_that_an_update_took_down
       - cli/test_up.py::test_update_without_steps_is_not_called_up_to_date_while_a_node_is_not_verified
-    later:
-      - e2e/test_revert.py::test_update_names_a_dead_node_and_fails_only_for_one_that_it_took_down
+      - components/rollout/test_documented_summaries.py::test_update_fails_for_a_node_that_stays_down_and_succeeds_once_it_is_back
   - text: A run that ends with unfinished work fails, after it has done the work that it could.
     every_run:
       - components/rollout/test_repeated_gates.py::test_repair_does_its_work_and_fails_for_a_broken_node
@@ -248,18 +243,15 @@ Updates:
   - text: A network change that cuts a node off is reverted.
     every_run:
       - components/rollout/test_network_gate.py::test_change_that_cuts_the_node_off_is_reverted
-    later:
-      - e2e/test_try_mode.py::test_wrong_vlan_is_reverted_and_never_reaches_the_state
+      - components/rollout/test_network_trials.py::test_wrong_gateway_is_reverted_before_the_provider_applies_it
       - components/rollout/test_lease_gate.py::test_tried_route_that_cuts_workers_off_is_reverted_and_stops_the_rollout
   - text: A moved node keeps its etcd member.
     every_run:
-      - components/rollout/test_address_moves.py::test_member_that_misses_thousands_of_writes_in_its_move_catches_up
-    later:
+      - components/rollout/test_moved_members.py::test_member_that_misses_thousands_of_writes_catches_up_in_its_move_or_in_the_next_update
       - components/rollout/test_address_moves.py::test_control_planes_keep_their_members_and_pass_the_firewalls
   - text: A moved control plane catches up with a busy etcd.
     every_run:
-      - components/rollout/test_address_moves.py::test_member_that_misses_thousands_of_writes_in_its_move_catches_up
-    later:
+      - components/rollout/test_moved_members.py::test_member_that_misses_thousands_of_writes_catches_up_in_its_move_or_in_the_next_update
       - components/rollout/test_address_moves.py::test_next_update_repairs_a_member_that_is_stuck_at_its_old_url
   - text: A firewall change that cuts the pod network is reverted.
     every_run:
@@ -450,8 +442,8 @@ Data:
       - lifecycle/node/test_draining.py::test_system_that_the_stack_file_does_not_list_stops_the_drain
       - lifecycle/workload/test_default_installations.py::test_single_good_copy_stops_the_drain_of_its_node
       - lifecycle/node/test_outage.py::test_failing_health_check_stops_it_unless_skipped_with_a_warning
-    later:
-      - e2e/test_health_checks.py::test_reboots_lose_the_last_replica_only_without_the_check
+      - e2e/test_upgrade.py::test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time_limit
+      - engine/plugin/test_health_checks.py::test_failing_check_stops_the_step_before_it_changes_a_worker
   - text: An erased disk that Longhorn no longer uses is reported, with commands that add it again.
     every_run:
       - lifecycle/node/test_erased_disks.py::test_wait_warns_once_and_ends_early_only_without_a_spare_node
@@ -539,8 +531,7 @@ Data:
     every_run:
       - e2e/test_guarantees.py::test_deleted_entry_of_a_node_is_rejected_and_erases_nothing
       - components/test_deployed_cluster.py::test_deleted_entry_of_a_node_stops_the_program_before_its_resources
-    later:
-      - e2e/test_node_changes.py::test_deleted_node_entries_are_rejected_together_by_name
+      - components/changes/test_node_changes.py::test_missing_nodes_are_sorted_by_name
   - text: A machine with a Ready Node does not count as dead.
     every_run:
       - lifecycle/node_removal/test_silent_machine.py::test_machine_with_a_ready_node_is_not_dead
@@ -642,8 +633,8 @@ Data:
     every_run:
       - components/platforms/test_proxmox_changes.py::test_disks_change_beside_one_that_the_stack_does_not_own
       - lifecycle/node/test_growth.py::test_growth_resumes_from_what_the_node_reports_and_status_names_the_unused_room
-    later:
-      - e2e/test_grow.py::test_system_disk_and_data_volume_grow_with_one_reboot_each
+      - components/rollout/test_faults.py::test_growth_drains_and_reboots_once_and_fills_the_disk
+      - components/rollout/test_growth_order.py::test_membership_waits_until_the_volumes_of_its_node_have_grown
   - text: A VM on an offline host is given up only on request, after a confirmation, and if its successor can be created.
     every_run:
       - components/platforms/test_proxmox_outage.py::test_vm_is_given_up_only_after_a_confirmation
@@ -1099,8 +1090,7 @@ Security:
       - components/state/test_cert_renewal.py::test_kubeconfig_certificate_is_renewed_with_the_deployed_ca
       - cli/test_state.py::test_expiring_certificate_is_replaced_with_one_for_an_hour
       - components/state/test_cert_renewal.py::test_cluster_gives_pulumi_the_renewal_as_its_state_migration
-    later:
-      - e2e/test_single_node.py::test_expired_client_certificates_are_renewed_without_changing_the_node
+      - e2e/test_upgrade.py::test_expired_client_certificates_and_reordered_entries_change_no_node
   - text: A new Scaleway Instance boots `nocloud`, and an existing one keeps its image and installer.
     every_run:
       - components/platforms/test_scaleway_images.py::test_existing_instances_keep_their_platform_beside_a_new_one
@@ -1166,13 +1156,12 @@ The README's promises:
       - lifecycle/health/test_quorum.py::test_check_matches_model_and_never_violates_invariants
       - components/rollout/test_hooks.py::test_control_planes_change_one_at_a_time
       - components/rollout/test_faults.py::test_fault_stops_the_path_before_it_changes_the_node
-    later:
-      - e2e/test_rollout.py::test_control_planes_change_one_at_a_time_and_workers_last
+      - e2e/test_upgrade.py::test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time_limit
   - text: Before it drains a node, an update waits until Rook-Ceph, Longhorn or CloudNativePG is healthy
     every_run:
       - lifecycle/node/test_health_checks.py::test_upgrade_ends_only_after_the_rebuild
-    later:
-      - e2e/test_health_checks.py::test_reboots_lose_the_last_replica_only_without_the_check
+      - e2e/test_upgrade.py::test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time_limit
+      - engine/plugin/test_health_checks.py::test_failing_check_stops_the_step_before_it_changes_a_worker
   - text: If you interrupt an update, the next one resumes it
     every_run:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
@@ -1186,8 +1175,7 @@ The README's promises:
       - lifecycle/workload/test_recovery_gate.py::test_pod_that_is_only_reported_as_ready_does_not_count
       - lifecycle/workload/test_erased_workloads.py::test_retirement_stops_after_the_first_node_and_so_does_its_repetition
       - lifecycle/workload/test_restarted_workloads.py::test_kubelet_upgrade_stops_and_its_revert_begins_with_the_damaged_node
-    later:
-      - e2e/test_workload_check.py::test_rollout_stops_until_the_application_is_repaired
+      - components/rollout/test_documented_summaries.py::test_update_stops_at_a_pod_that_cannot_be_scheduled_again
   - text: 'Day-2 operations are included: upgrades'
     every_run:
       - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
@@ -1195,10 +1183,9 @@ The README's promises:
       - e2e/test_kubeadm_migration.py::test_api_stays_available_in_a_kubernetes_upgrade
   - text: new addresses
     every_run:
-      - components/rollout/test_address_moves.py::test_member_that_misses_thousands_of_writes_in_its_move_catches_up
+      - components/rollout/test_moved_members.py::test_member_that_misses_thousands_of_writes_catches_up_in_its_move_or_in_the_next_update
       - components/rollout/test_faults.py::test_started_move_finishes_while_another_worker_is_down
-    later:
-      - e2e/test_address_move.py::test_killed_move_resumes
+      - components/rollout/test_address_moves.py::test_interrupted_move_resumes_with_one_reboot
   - text: VM migrations
     every_run:
       - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each

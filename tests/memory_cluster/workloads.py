@@ -1,6 +1,6 @@
 """Controllers, a scheduler and the kubelets' pods. They catch up before each request, and start no timers.
 
-The fields and messages are those of Kubernetes 1.34, which tests/e2e/test_workload_check.py meets too.
+The fields and messages are those of Kubernetes 1.34.
 """
 
 import hashlib
