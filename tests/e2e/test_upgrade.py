@@ -159,6 +159,7 @@ def test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time
     cluster.topology["versions"] |= NEW
     cluster.patch("all/91-upgraded.yaml", NEEDS_REBOOT.format("upgraded"))
     cluster.save()
+    plan = cluster.plan()
     with application_keeps_running(cluster):
         with day_passes_at(cluster, "reboot"):
             stopped = cluster.cli_result("up", "--yes", "--stop-after", "2h")
@@ -170,6 +171,7 @@ def test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time
     order = cluster.machines_with("reboot", since)
     assert (sorted(order[:3]), order[3:]) == (CONTROL_PLANES, [WORKER])
     assert installations(cluster, since) == [(name, NEW["talos"]) for name in order]
+    cluster.assert_kept(plan, since)
     history = History(cluster.journal(), since)
     assert history.drains == len(order)
     assert {machine.software.kubelet for machine in history.machines.values()} == {NEW["kubernetes"]}

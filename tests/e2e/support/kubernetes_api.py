@@ -71,12 +71,6 @@ async def node_addresses(kubeconfig: str) -> dict[str, list[str]]:
     return addresses
 
 
-async def node_architectures(kubeconfig: str) -> dict[str, str]:
-    async with connect(kubeconfig) as client:
-        items = (await client.get("/api/v1/nodes"))["items"]
-    return {node["metadata"]["name"]: node["metadata"]["labels"]["kubernetes.io/arch"] for node in items}
-
-
 async def config_maps(kubeconfig: str) -> dict[str, dict[str, str]]:
     """Return the data of the ConfigMaps in the default namespace, except the one that Kubernetes creates."""
     async with connect(kubeconfig) as client:

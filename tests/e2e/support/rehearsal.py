@@ -251,13 +251,6 @@ class Rehearsal:
             for resource in applied
         }
 
-    def forget(self, name: str) -> None:
-        """Delete a node's applied configuration from the state, as its retirement would."""
-        urn = next(
-            resource["urn"] for resource in self.state() if resource["urn"].endswith(f":ConfigurationApply::{name}")
-        )
-        self.pulumi("state", "delete", "--force", "--target-dependents", "--yes", urn)
-
     def outputs(self, *, secrets: bool = False) -> Json:
         """Return the outputs of the stack."""
         options = ["--show-secrets"] if secrets else []
