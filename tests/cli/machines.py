@@ -32,11 +32,6 @@ def member(lab: Lab, name: str) -> EtcdClient:
     return session.etcd.local()
 
 
-async def is_healthy(lab: Lab, name: str) -> bool:
-    session = lab.named(name).session
-    return bool(session and session.etcd and session.etcd.healthy)
-
-
 def add_data_disk(machine: SimulatedMachine) -> None:
     """Give a machine /dev/sdb as its only data disk."""
     machine.hardware = replace(machine.hardware, disks=(machine.hardware.disks[0], Disk("/dev/sdb")))
@@ -127,10 +122,6 @@ class Commands:
         exit_code, out, err = await self.run(*arguments, "--output", "json")
         assert exit_code == code, out + err
         return json.loads(out)
-
-
-async def is_leaderless(lab: Lab, name: str) -> bool:
-    return int((await member(lab, name).status()).get("leader", 0)) == 0
 
 
 async def raise_alarm(lab, kind, name=None):

@@ -1,5 +1,8 @@
 """The simulator, in each recorded state and for each recorded role, answers as real Talos did."""
 
+import asyncio
+from contextlib import asynccontextmanager
+
 import pytest
 import pytest_asyncio
 
@@ -17,11 +20,16 @@ pytestmark = pytest.mark.slow
 async def simulated(tmp_path_factory):
     """The simulator's counterpart of each recording, by name. One cluster serves all recordings of a version."""
     counterparts = {}
-    for folder in sorted({name.partition("/")[0] for name in STATES}):
-        async for lab in running(tmp_path_factory.mktemp(folder), etcd()):
+
+    async def simulate(folder):
+        async with asynccontextmanager(running)(tmp_path_factory.mktemp(folder), etcd()) as lab:
             walk = Walk(lab, folder)
             await walk.run()
-            counterparts |= walk.recordings | walk.timelines
+            counterparts.update(walk.recordings | walk.timelines)
+
+    async with asyncio.TaskGroup() as walks:  # They mostly wait for etcd.
+        for folder in {name.partition("/")[0] for name in STATES}:
+            walks.create_task(simulate(folder))
     return counterparts
 
 

@@ -12,7 +12,9 @@ from talos_stacks.simulator.machine.http import Client, Response
 CLIENT_PORT = 2379
 PEER_PORT = 2380
 _TIMEOUT = 5.0  # real seconds, because etcd runs in real time
-_MEMBERSHIP_TIMEOUT = 60.0  # Talos waits for the result of a membership change, which can take 7 s or more
+_MEMBERSHIP_TIMEOUT = 15.0
+"""As in Talos 1.15. etcd never answers a membership change that it has dropped, as it may when its leader changes."""
+_NOT_A_LEARNER = "etcdserver: can only promote a learner member"
 _REQUIRE_LEADER = {"grpc-metadata-hasleader": "true"}  # what WithRequireLeader of etcd's client sends
 
 
@@ -59,8 +61,12 @@ class EtcdClient:
         return int(response["member"]["ID"])
 
     async def promote(self, member: int) -> None:
-        """Promote a learner to a voting member. Fails until it has caught up."""
-        await self.call("/v3/cluster/member/promote", {"ID": str(member)})
+        """Promote a learner to a voting member, unless an unanswered call has done so. Fails until it has caught up."""
+        try:
+            await self.call("/v3/cluster/member/promote", {"ID": str(member)})
+        except EtcdError as error:
+            if str(error) != _NOT_A_LEARNER:
+                raise
 
     async def set_peer_urls(self, member: int, peer_urls: Sequence[str]) -> None:
         await self.call("/v3/cluster/member/update", {"ID": str(member), "peerURLs": list(peer_urls)})

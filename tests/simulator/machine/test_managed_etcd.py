@@ -11,6 +11,7 @@ from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.health.pulling import pull_etcd
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.simulator.machine.etcd_client import EtcdClient, EtcdUnreachableError
 from talos_stacks.simulator.machine.pki import new_ca
 from tests.documents import document
 from tests.simulator.machine.lab import etcd, running, until
@@ -90,7 +91,17 @@ async def test_etcd_restarts_for_other_arguments_and_cas_without_a_reboot(lab):
     assert machine.session is session
 
 
-async def test_learner_is_not_restarted_and_joins_again_after_an_interruption(lab):
+async def test_learner_is_not_restarted_and_joins_again_after_an_interruption(lab, monkeypatch):
+    """The response to its promotion is lost."""
+    call = EtcdClient.call
+
+    async def lose_promotion(client, path, *arguments, **options):
+        response = await call(client, path, *arguments, **options)
+        if path.endswith("/promote"):
+            raise EtcdUnreachableError
+        return response
+
+    monkeypatch.setattr(EtcdClient, "call", lose_promotion)
     await start_member(lab)
     lab.faults.set("cp2", "etcd-behind")
     machine = await start_machine(lab, "cp2", 12)

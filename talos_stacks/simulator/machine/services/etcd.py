@@ -54,6 +54,7 @@ class Etcd:
         self._leaving = asyncio.Lock()
         self._http: Client | None = None
         self._learner = 0
+        self._is_promoted = False  # the member itself learns of it later
         self.address = session.address  # etcd listens only on the address that the machine had at its start
         self._advertised: list[str] = []
         self._membership = MembershipRecorder(self._machine, session.settings.etcd_ca)
@@ -311,7 +312,7 @@ class Etcd:
                     break
 
     def _note_promotion(self) -> None:
-        self._learner = 0
+        self._learner, self._is_promoted = 0, True
         self._membership.record_up()
         self._machine.record(JournalEvent.ETCD_VOTING, cluster=self._membership.cluster)
 
@@ -327,7 +328,7 @@ class Etcd:
                 has_alarm = any("alarm:" in error for error in status.get("errors", ()))
                 if has_alarm:
                     nodes.freeze(self._session)
-                if status.get("isLearner"):  # includes a learner that was interrupted before its promotion
+                if status.get("isLearner") and not self._is_promoted:  # also one that an earlier boot has added
                     self._learner = self.member
                 self.healthy = await self._membership.check_health(self.local())
                 failure = _LEARNER if status.get("isLearner") else _NO_QUORUM
