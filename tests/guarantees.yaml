@@ -74,7 +74,7 @@ Updates:
     every_run:
       - components/rollout/test_hooks.py::test_control_planes_change_one_at_a_time
       - components/rollout/test_dependencies.py::test_machine_of_a_worker_follows_the_control_planes
-      - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
+      - e2e/test_proxmox.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
       - e2e/test_upgrade.py::test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time_limit
   - text: etcd keeps quorum.
     every_run:
@@ -126,7 +126,7 @@ Updates:
   - text: Changes share one drain, and a held node gets none.
     every_run:
       - components/rollout/test_faults.py::test_upgrade_and_config_share_one_drain_and_one_reboot
-      - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
+      - e2e/test_proxmox.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
       - lifecycle/rollout/test_plan.py::test_held_node_takes_no_step_and_lists_what_it_misses
       - components/rollout/test_held_nodes.py::test_held_worker_misses_an_upgrade_and_a_config_and_then_takes_both_in_one_outage
   - text: A first update ends only when the cluster can run pods, as far as the stack installs what that takes.
@@ -135,8 +135,6 @@ Updates:
       - lifecycle/rollout/test_usable_cluster.py::test_addons_are_recognized_in_manifests
       - lifecycle/rollout/test_usable_cluster.py::test_gate_waits_only_for_a_cloud_controller_that_the_manifests_install
       - lifecycle/rollout/test_usable_cluster.py::test_gate_waits_for_the_cni_that_the_manifests_install
-    later:
-      - e2e/test_platform_parity.py::test_first_update_fails_until_the_cloud_controller_has_a_valid_key
   - text: A first update that has failed is finished by the next one, and a failed pull is named.
     every_run:
       - lifecycle/health/test_pulling.py::test_pull_that_still_fails_ends_the_wait_within_seconds
@@ -146,12 +144,12 @@ Updates:
   - text: An interrupted update resumes.
     every_run:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
-      - e2e/test_guarantees.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
+      - e2e/test_proxmox.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - lifecycle/talos_upgrade/test_guards.py::test_interrupted_upgrade_resumes_without_repeating_a_step
       - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_two_cancellations_and_a_kill
   - text: Reverting the files undoes a failed or killed update.
     every_run:
-      - e2e/test_guarantees.py::test_reverted_files_undo_a_killed_update
+      - e2e/test_proxmox.py::test_reverted_files_undo_a_killed_update
       - components/update/test_unfinished_update.py::test_program_stops_at_an_obstacle_that_it_has_found
       - components/update/test_unfinished_update.py::test_preview_plans_from_the_config_that_the_unfinished_update_has_applied
       - e2e/test_upgrade.py::test_reverted_files_undo_an_upgrade_that_was_killed_in_its_first_reboot
@@ -188,7 +186,7 @@ Updates:
       - lifecycle/node/test_open_records.py::test_one_list_has_each_kind_of_record_with_its_cause_and_way_out
   - text: A cluster is never bootstrapped twice.
     every_run:
-      - e2e/test_guarantees.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
+      - e2e/test_proxmox.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - components/relay/test_bootstrap.py::test_etcd_on_another_control_plane_is_neither_bootstrapped_nor_restored
       - components/relay/test_bootstrap.py::test_nothing_starts_while_a_silent_control_plane_may_have_etcd
       - components/rollout/test_first_update.py::test_lost_etcd_is_bootstrapped_again_only_on_request
@@ -272,20 +270,19 @@ Updates:
   - text: An upgrade works through Talos endpoints.
     every_run:
       - clients/talos/test_proxying.py::test_worker_and_endpoint_are_upgraded_through_the_endpoints
-    later:
-      - e2e/test_remote_access.py::test_upgrade_reboots_every_node_including_the_endpoints
+      - e2e/test_openstack.py::test_servers_are_resized_one_at_a_time_from_a_network_that_reaches_only_the_endpoints
   - text: A failure in one cluster spares the later ones.
     every_run:
       - cli/many_stacks/test_commands.py::test_first_failure_stops_even_unrelated_stacks
       - cli/many_stacks/test_commands.py::test_unhealthy_stack_gets_its_repair_but_holds_back_the_next
   - text: An import changes no node.
     every_run:
-      - e2e/test_guarantees.py::test_import_into_another_stack_changes_no_node
+      - e2e/test_proxmox.py::test_import_into_another_stack_changes_no_node
       - components/rollout/test_import_gate.py::test_other_config_on_any_node_stops_the_import
       - components/rollout/test_import_gate.py::test_comparison_comes_first_for_each_resource_that_can_change_a_node
       - components/rollout/test_import_gate.py::test_nodes_that_match_the_stack_pass_unchanged
-    later:
-      - e2e/test_import_vms.py::test_proxmox_vms_are_imported_unchanged
+      - e2e/test_proxmox.py::test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased
+      - components/platforms/test_failed_imports.py::test_openstack_volume_of_another_size_is_not_grown_by_its_import
   - text: The Kubernetes API stays available in a kubeadm migration.
     every_run:
       - components/rollout/test_migration_order.py::test_each_node_joins_before_the_node_it_replaces_is_removed
@@ -501,8 +498,7 @@ Data:
       - components/platforms/test_guarded_data.py::test_proxmox_volume_is_detached_only_with_retire
       - components/platforms/test_no_key_erases.py::test_no_key_erases_anything_unless_it_is_retire
       - components/platforms/test_running_nodes.py::test_node_that_is_back_after_a_reset_is_erased_only_by_its_name
-    later:
-      - e2e/test_named_replacement.py::test_advised_command_gives_every_node_the_new_boot_volume
+      - e2e/test_openstack.py::test_advised_command_replaces_one_server_at_a_time_and_keeps_the_data_volume
   - text: Removing a manifest deletes no claim or volume.
     every_run:
       - lifecycle/manifests/test_apply_and_prune.py::test_claims_and_volumes_are_kept_and_named
@@ -529,7 +525,7 @@ Data:
       - components/test_own_machines.py::test_machine_that_cannot_be_gated_is_rejected
   - text: Deleting a node's entry from a stack file wipes nothing.
     every_run:
-      - e2e/test_guarantees.py::test_deleted_entry_of_a_node_is_rejected_and_erases_nothing
+      - e2e/test_proxmox.py::test_deleted_entry_of_a_node_is_rejected_and_erases_nothing
       - components/test_deployed_cluster.py::test_deleted_entry_of_a_node_stops_the_program_before_its_resources
       - components/changes/test_node_changes.py::test_missing_nodes_are_sorted_by_name
   - text: A machine with a Ready Node does not count as dead.
@@ -540,11 +536,10 @@ Data:
       - lifecycle/node/test_rejoin.py::test_member_is_not_erased_if_it_could_copy_damage
   - text: '`up` resumes a replacement after each of its steps.'
     every_run:
-      - e2e/test_resumed_replacement.py::test_replacement_resumes_after_a_changed_uuid_and_with_an_unconfigured_vm
+      - e2e/test_proxmox.py::test_replacement_resumes_after_a_changed_uuid_and_after_a_kill_with_an_unconfigured_vm
       - engine/recovery/test_recover.py::test_duplicate_entry_is_removed_after_a_copy_once_no_update_runs
       - engine/recovery/test_recover_state.py::test_leftover_entry_is_removed_only_after_a_copy
-    later:
-      - e2e/test_resumed_replacement.py::test_replacement_resumes_after_each_step_and_after_a_revert
+      - cli/test_up_proxmox.py::test_duplicate_entry_of_an_interrupted_replacement_is_removed_before_the_preview
   - text: A resumed replacement keeps the new machine.
     every_run:
       - cli/test_replace.py::test_new_machine_is_kept_until_the_replacement_has_finished
@@ -643,8 +638,8 @@ Data:
     every_run:
       - components/platforms/test_proxmox_rebuild_rule.py::test_rebuild_that_cannot_work_is_neither_advised_nor_accepted
       - components/rollout/test_rebuild_order.py::test_rebuilt_nodes_join_before_any_other_node_takes_a_step
-    later:
-      - e2e/test_proxmox_lost_host.py::test_nodes_of_a_dead_host_are_held_and_rebuilt_and_their_stale_vms_are_stopped
+      - components/platforms/test_proxmox_dead_host.py::test_vm_is_not_given_up_while_its_node_answers
+      - cli/test_up_proxmox.py::test_vm_is_marked_as_given_up_after_the_confirmation_and_before_the_update
   - text: A host that returns gets no unconfirmed change, and its old VM is stopped before the new one is created.
     every_run:
       - components/platforms/test_proxmox_outage.py::test_update_stops_if_a_host_fails_or_returns_after_its_preview
@@ -743,8 +738,7 @@ Data:
       - lifecycle/test_foundation_guard.py::test_guard_names_stacks_with_tagged_addresses
       - components/foundation/test_foundation.py::test_guard_depends_on_network_gateway_and_database
       - lifecycle/test_foundation_guard.py::test_guard_records_a_recreated_gateway_but_cannot_be_deleted_while_in_use
-    later:
-      - e2e/test_staging.py::test_foundation_cannot_be_destroyed_while_a_cluster_uses_it
+      - e2e/test_scaleway.py::test_foundation_is_destroyed_only_after_its_cluster_and_keeps_its_data
   - text: An update does not create the missing objects of a manifest that another tool took over.
     every_run:
       - lifecycle/manifests/test_run.py::test_missing_object_of_a_taken_over_manifest_is_neither_created_nor_drift
@@ -845,13 +839,13 @@ Data:
       - cli/etcd_restore/test_resuming.py::test_restore_that_has_not_started_etcd_uploads_the_snapshot_again
   - text: A rebuild erases nothing, even after a rejected attempt.
     every_run:
-      - e2e/test_guarantees.py::test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased
+      - e2e/test_proxmox.py::test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased
       - cli/test_rebuild.py::test_nodes_of_a_rejected_attempt_are_forgotten_and_the_update_may_erase_nothing
       - cli/test_rebuild.py::test_preview_that_erases_a_vm_stops_the_rebuild
       - cli/test_rebuild.py::test_node_that_the_update_would_install_stops_the_rebuild
   - text: A lost state can be rebuilt.
     every_run:
-      - e2e/test_guarantees.py::test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased
+      - e2e/test_proxmox.py::test_lost_state_is_rebuilt_and_a_node_that_is_left_out_after_a_rejected_attempt_is_not_erased
       - cli/test_rebuild.py::test_stack_has_the_secrets_of_the_cluster_until_the_update_has_succeeded
       - components/test_unfinished_state.py::test_rebuild_imports_the_secrets_and_repeats_no_rotation
   - text: A backup replaces a readable state only if you name that backup.
@@ -1011,14 +1005,11 @@ Security:
       - components/relay/test_server.py::test_impostor_cannot_provide_the_kubeconfig
   - text: Output, process arguments and the state have no plaintext secret.
     every_run:
-      - e2e/test_guarantees.py::test_state_logs_and_output_have_no_plaintext_secret
+      - e2e/test_proxmox.py::test_state_logs_and_output_have_no_plaintext_secret
       - components/update/test_unfinished_update.py::test_state_has_the_targets_from_the_beginning_until_the_nodes_are_checked
       - canaries/test_state.py::test_update_stores_the_configs_that_it_will_apply_encrypted
       - cli/test_update_log.py::test_log_and_output_have_no_secret_and_no_private_key
       - canaries/test_state.py::test_new_cluster_stores_its_secrets_encrypted
-    later:
-      - e2e/test_secret_leaks.py::test_successful_updates_expose_no_secret
-      - e2e/test_secret_leaks.py::test_update_fails_on_an_unreachable_node
   - text: Even without masking, no output shows a secret from a patch, or depends on its value.
     every_run:
       - canaries/test_fields.py::test_no_output_shows_a_secret_or_depends_on_it
@@ -1137,8 +1128,7 @@ Security:
   - text: Scaleway's gateway ports close after a failed update.
     every_run:
       - engine/ports/test_port_forwards.py::test_ports_are_closed_however_pulumi_exits
-    later:
-      - e2e/test_staging.py::test_ports_are_closed_after_a_failed_update
+      - e2e/test_scaleway.py::test_ports_are_closed_after_a_failed_update
 
 # Each text quotes the README's section "Why talos-stacks", and all words of that section must be quoted.
 The README's promises:
@@ -1146,7 +1136,7 @@ The README's promises:
     every_run:
       - cli/test_check.py::test_all_stack_file_errors_are_reported_and_then_all_patch_errors
       - components/test_library.py::test_constructor_raises_all_errors_before_registering
-      - e2e/test_guarantees.py::test_deleted_entry_of_a_node_is_rejected_and_erases_nothing
+      - e2e/test_proxmox.py::test_deleted_entry_of_a_node_is_rejected_and_erases_nothing
   - text: '`up` shows which nodes will reboot or be erased'
     every_run:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
@@ -1165,7 +1155,7 @@ The README's promises:
   - text: If you interrupt an update, the next one resumes it
     every_run:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
-      - e2e/test_guarantees.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
+      - e2e/test_proxmox.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - lifecycle/talos_upgrade/test_guards.py::test_interrupted_upgrade_resumes_without_repeating_a_step
       - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_two_cancellations_and_a_kill
   - text: A rollout stops when an application does not come back, and repeating it takes no further node down.
@@ -1178,7 +1168,7 @@ The README's promises:
       - components/rollout/test_documented_summaries.py::test_update_stops_at_a_pod_that_cannot_be_scheduled_again
   - text: 'Day-2 operations are included: upgrades'
     every_run:
-      - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
+      - e2e/test_proxmox.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
       - lifecycle/kubernetes_upgrade/test_run.py::test_each_component_changes_once_control_planes_first
       - e2e/test_kubeadm_migration.py::test_api_stays_available_in_a_kubernetes_upgrade
   - text: new addresses
@@ -1188,10 +1178,9 @@ The README's promises:
       - components/rollout/test_address_moves.py::test_interrupted_move_resumes_with_one_reboot
   - text: VM migrations
     every_run:
-      - e2e/test_guarantees.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
+      - e2e/test_proxmox.py::test_one_update_migrates_and_resizes_vms_and_upgrades_talos_and_kubernetes_with_one_drain_each
       - components/platforms/test_proxmox_migrations.py::test_changed_host_migrates_live_once_and_ha_then_has_the_last_word
-    later:
-      - e2e/test_vm_migration.py::test_vms_migrate_as_the_preview_says_and_only_when_asked
+      - cli/test_up_proxmox.py::test_preview_and_update_get_the_nodes_to_migrate
   - text: CA rotation
     every_run:
       - lifecycle/rotation/test_rotation.py::test_interrupted_rotation_of_all_secrets_resumes
@@ -1208,7 +1197,7 @@ The README's promises:
       - cli/many_stacks/test_commands.py::test_unhealthy_stack_gets_its_repair_but_holds_back_the_next
   - text: Existing clusters can be taken over. Import a Talos cluster without changing it
     every_run:
-      - e2e/test_guarantees.py::test_import_into_another_stack_changes_no_node
+      - e2e/test_proxmox.py::test_import_into_another_stack_changes_no_node
       - components/rollout/test_import_gate.py::test_other_config_on_any_node_stops_the_import
       - components/rollout/test_import_gate.py::test_nodes_that_match_the_stack_pass_unchanged
   - text: migrate a kubeadm cluster in place

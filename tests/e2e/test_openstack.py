@@ -1,68 +1,108 @@
-"""The example stack ``openstack`` on a simulated cloud, with IPv6 addresses added."""
+"""The example stack ``openstack`` on a simulated cloud, with one worker, IPv6 addresses and Talos endpoints."""
 
-from collections.abc import Iterator
+import json
+from itertools import groupby, takewhile
 
 import pytest
+import yaml
 
-from talos_stacks.simulator.fake_providers.openstack.cloud import LIMITS
-from tests.e2e.support.rehearsal import Rehearsal, next_patch
+from talos_stacks.simulator.rehearsal.replay import History
+from talos_stacks.state import StateIndex
+from tests.advice.reading import arguments_of
+from tests.e2e.support.killing import checkpoint
+from tests.e2e.support.limits import room_for
+from tests.e2e.support.patches import node_label
+from tests.e2e.support.rehearsal import Rehearsal
 
 pytestmark = pytest.mark.stack
 
+FIRST, SECOND, THIRD = (f"openstack-controlplane-0{number}" for number in (1, 2, 3))
+WORKER = "openstack-worker-01"
+ACCESS = {"talosEndpoints": ["100.64.0.11", "vpn.example.net:50012"], "kubernetesUrl": "https://vpn.example.net:16443"}
+
 
 @pytest.fixture(scope="module")
-def openstack(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    rehearsal = Rehearsal(tmp_path_factory.mktemp("openstack"), "openstack")
-    rehearsal.topology["nodes"].pop()  # One worker is enough.
+def cluster(tmp_path_factory):
+    """The cloud had room for only three servers in the first update, which a saved plan then finished."""
+    folder = tmp_path_factory.mktemp("openstack")
+    rehearsal = Rehearsal(folder, "openstack")
+    rehearsal.topology["nodes"].pop()
+    rehearsal.topology["remoteAccess"] = ACCESS
     network = rehearsal.topology["network"]
     for key, ipv6 in (("nodes", "fd00:20::/64"), ("gateway", "fd00:20::1"), ("vip", "fd00:20::5")):
         network[key] = [network[key], ipv6]
     for number, node in enumerate(rehearsal.topology["nodes"], 11):
         node["address"] = [node["address"], f"fd00:20::{number}"]
     rehearsal.save()
-    with rehearsal.deployed():
+    try:
+        rehearsal.start()
+        with room_for(3, folder):
+            assert "Quota exceeded for instances" in rehearsal.up(fails=True)
+        assert "is replaced, because its creation failed" in " ".join(rehearsal.save_plan().split())
+        rehearsal.apply_plan()
         yield rehearsal
+    finally:
+        rehearsal.down()
 
 
-def test_second_preview_is_empty(openstack: Rehearsal) -> None:
-    assert openstack.steps() == {}
+def data_volume(cluster):
+    return StateIndex.of_deployment(checkpoint(cluster)).existing("Volume")[f"{WORKER}-data"]
 
 
-def test_volumes_are_on_attached_disks(openstack: Rehearsal) -> None:
-    assert not any(entry["disks"] for entry in openstack.journal("hardware-assumed"))
-    assert openstack.journal("volume-failed") == []
+def assert_matches_files(cluster):
+    status = json.loads(cluster.cli_result("status", "--output", "json").stdout)
+    assert (status["todo"], status["findings"]) == ([], []) and status["cluster"]["endpointAnswers"]
+    assert cluster.journal("violation") == []
 
 
-@pytest.mark.exhaustive
-def test_volume_over_quota_grows_only_after_a_refresh(openstack: Rehearsal) -> None:
-    openstack.topology["nodes"][-1]["volumes"]["data"]["size"] = 200
-    openstack.save()
-    up = (*openstack.engine, "up", "--yes", "--skip-preview", "--non-interactive")
-    assert "exceeds allowed gigabytes quota" in openstack.command("env", f"{LIMITS}=gigabytes=150", *up, fails=True)
-    assert "nothing was changed: an earlier update failed" in openstack.up(fails=True)
-    assert "wipe" not in openstack.up("--refresh")
-    (volume,) = (resource for resource in openstack.state() if resource["type"].endswith("volume:Volume"))
-    assert volume["outputs"]["size"] == 200 and openstack.steps() == {}
+def test_second_update_replaces_the_failed_server_and_finishes_the_cluster(cluster):
+    joined = {name: machine["joined"] for name, machine in cluster.machines().items()}
+    assert joined == dict.fromkeys((FIRST, SECOND, THIRD, WORKER), True)
+    assert not any(entry["disks"] for entry in cluster.journal("hardware-assumed"))
+    assert cluster.journal("volume-failed") == cluster.journal("violation") == []
+    assert cluster.steps() == {}
+    outputs = cluster.outputs(secrets=True)
+    assert yaml.safe_load(outputs["talosconfig"])["contexts"]["openstack"]["endpoints"] == ACCESS["talosEndpoints"]
+    assert yaml.safe_load(outputs["kubeconfig"])["clusters"][0]["cluster"]["server"] == ACCESS["kubernetesUrl"]
 
 
-@pytest.mark.exhaustive
-def test_new_talos_version_and_patch_change_no_server(openstack: Rehearsal) -> None:
-    deployed = openstack.topology["versions"]["talos"]
-    openstack.topology["versions"]["talos"] = next_patch(deployed)
-    openstack.save()
-    openstack.patch("all/70-maps.yaml", 'machine: { sysctls: { vm.max_map_count: "262144" } }\n')
-    steps = openstack.steps()
-    openstack.topology["versions"]["talos"] = deployed
-    openstack.save()
-    (openstack.project / "patches/all/70-maps.yaml").unlink()
-    assert {name.split()[0] for name in steps} == {"Image", "Release", "ConfigurationApply", "Manifests"}
-    assert not [name for name, op in steps.items() if "replace" in op]
+def test_servers_are_resized_one_at_a_time_from_a_network_that_reaches_only_the_endpoints(cluster, monkeypatch):
+    monkeypatch.setenv("LAB_REMOTE", "yes")
+    since = len(cluster.journal())
+    cluster.node(FIRST)["flavor"], cluster.node(WORKER)["flavor"] = "m1.xlarge", "m1.large"
+    cluster.patch("worker/90-label.yaml", node_label("site", "remote"))
+    cluster.write()
+    cluster.up()
+
+    events = ((entry["machine"], entry["event"]) for entry in cluster.journal()[since:])
+    steps = [step for step, _ in groupby(event for event in events if event[1] in ("power-off", "boot"))]
+    assert steps == [(name, event) for name in (FIRST, WORKER) for event in ("power-off", "boot")]
+    assert History(cluster.journal(), since).drains == 2
+    assert cluster.machines_with("configuration", since) == [WORKER]
+    assert_matches_files(cluster)
 
 
-@pytest.mark.exhaustive
-def test_replace_command_replaces_dead_control_plane(openstack: Rehearsal) -> None:
-    name, since = "openstack-controlplane-03", len(openstack.journal())
-    openstack.power(name, "off")
-    openstack.cli("replace", name, "--yes")
-    assert openstack.machines_with("etcd-voting", since) == [name]
-    assert openstack.steps() == {} and openstack.journal("violation") == []
+def test_advised_command_replaces_one_server_at_a_time_and_keeps_the_data_volume(cluster):
+    since, volume, replaced = len(cluster.journal()), data_volume(cluster), [SECOND, THIRD, WORKER]
+    for name in replaced:
+        cluster.node(name)["bootVolume"] = {"size": 40, "type": "ssd"}
+    cluster.write()
+    error = cluster.up(fails=True)
+    assert cluster.machines_with("reset", since) == []
+    cluster.cli(*takewhile(lambda word: word != "--stack", arguments_of(error, "replace")), "--yes")
+
+    names = [entry["machine"] for entry in cluster.journal()[since:] if entry["event"] in ("reset", "configuration")]
+    assert names[::2] == names[1::2], "each node gets its config before the next one is reset"
+    assert sorted(names[::2]) == replaced
+    for event in ("etcd-left", "etcd-voting"):
+        assert sorted(cluster.machines_with(event, since)) == [SECOND, THIRD]
+    assert data_volume(cluster).id == volume.id
+    assert_matches_files(cluster)
+
+
+def test_destroy_leaves_only_the_boot_image_and_the_external_network(cluster):
+    cluster.cli("destroy", "--yes")
+    assert not checkpoint(cluster).get("resources") and cluster.machines() == {}
+    things = json.loads((cluster.run.folder / "openstack.json").read_text())["things"].values()
+    assert sorted(thing["kind"] for thing in things) == ["image", "network"]
+    assert cluster.journal("violation") == []

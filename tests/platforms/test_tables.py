@@ -108,7 +108,11 @@ def platforms_with_provider(kind):
         ),
         **{
             f"the tables at the top of tests/{path}": f'"{kind.kind}":' in text(f"tests/{path}")
-            for path in ("cli/new_answers.py", "components/test_options.py", "e2e/test_machine_lifecycle.py")
+            for path in (
+                "cli/new_answers.py",
+                "components/test_options.py",
+                "components/platforms/test_failed_updates.py",
+            )
         },
         f"tests/contract/providers/recorded/{name}/": (ROOT / "tests/contract/providers/recorded" / name).is_dir(),
     }

@@ -3,7 +3,6 @@
 import asyncio
 import base64
 import socket
-import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from itertools import chain
@@ -17,7 +16,6 @@ from talos_stacks.lifecycle.workload import store
 DEPLOYMENTS = "/apis/apps/v1/namespaces/default/deployments"
 BUDGETS = "/apis/policy/v1/namespaces/default/poddisruptionbudgets"
 _CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
-_NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 _CONNECT_TIMEOUT = 30.0
 """Seconds. A VIP needs time to move when its holder goes down."""
 _POLL_INTERVAL = 0.2
@@ -105,36 +103,6 @@ async def wait_until_evictable(client: Client, name: str) -> None:
     async with asyncio.timeout(120):
         while (await client.get(f"{BUDGETS}/{name}")).get("status", {}).get("disruptionsAllowed") != 1:
             await asyncio.sleep(_POLL_INTERVAL)
-
-
-async def scheduling_summary(kubeconfig: str) -> dict[str, Any]:
-    """Wait until all Deployments and Nodes are ready. Return the provider IDs, taints and RuntimeClasses."""
-    async with connect(kubeconfig) as client:
-        not_ready = ["all"]
-        try:
-            async with asyncio.timeout(120):
-                while not_ready := await _not_ready(client):
-                    await asyncio.sleep(_POLL_INTERVAL)
-        except TimeoutError:
-            sys.exit(f"not ready: {', '.join(not_ready)}")
-        items = (await client.get("/api/v1/nodes"))["items"]
-        classes = (await client.get("/apis/node.k8s.io/v1/runtimeclasses"))["items"]
-    return {
-        "providerIDs": {node["metadata"]["name"]: node["spec"].get("providerID", "") for node in items},
-        "taints": sorted({taint for node in items for taint in _taints(node)}),
-        "runtimeClasses": sorted(runtime_class["metadata"]["name"] for runtime_class in classes),
-    }
-
-
-async def _not_ready(client: Client) -> list[str]:
-    deployments = (await client.get("/apis/apps/v1/deployments"))["items"]
-    items = [item for item in deployments if item["status"].get("availableReplicas") != item["spec"]["replicas"]]
-    items += [node for node in (await client.get("/api/v1/nodes"))["items"] if _NOT_READY_TAINT in _taints(node)]
-    return [item["metadata"]["name"] for item in items]
-
-
-def _taints(node: dict[str, Any]) -> list[str]:
-    return [taint["key"] for taint in node["spec"].get("taints", ())]
 
 
 async def secrets_in(kubeconfig: str, namespace: str) -> dict[str, dict[str, Any]]:

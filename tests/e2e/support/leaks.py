@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -62,7 +63,7 @@ def leftover_files(*folders: Path) -> Iterator[tuple[str, bytes]]:
 
 
 class ProcessWatcher:
-    """A context manager that records the arguments and the environment of every process, as ``ps`` shows them."""
+    """A context manager that records the arguments and the environment of this process's descendants."""
 
     def __init__(self) -> None:
         self._locations: dict[bytes, str] = {}
@@ -84,11 +85,12 @@ class ProcessWatcher:
 
     def _watch(self) -> None:
         first_seen: dict[str, float] = {}
-        last_full_scan = 0.0
+        last_full_scan, own = 0.0, str(os.getpid())
+        is_descendant = cache(lambda pid: (parent := _parent_of(pid)) == own or bool(parent and is_descendant(parent)))
         while not self._stop.wait(SCAN_INTERVAL):
             now = time.monotonic()
             pids = filter(str.isdigit, os.listdir("/proc"))  # noqa: PTH208 - Path objects would take most of the time
-            first_seen = {pid: first_seen.get(pid, now) for pid in pids}
+            first_seen = {pid: first_seen.get(pid, now) for pid in pids if is_descendant(pid)}
             if now - last_full_scan > SLOW_SCAN_INTERVAL:
                 last_full_scan = now
             for pid, start in first_seen.items():
@@ -108,6 +110,13 @@ class ProcessWatcher:
         if PROGRAM in arguments + _read_process(pid, "cmdline"):
             environment = PROGRAM_CONFIG.sub(b"", environment)
         self._locations[environment] = f"the environment of {name}"
+
+
+def _parent_of(pid: str) -> str | None:
+    """Return None if there is no such process."""
+    with suppress(OSError, IndexError):
+        return _read_process(pid, "stat").rpartition(b")")[2].split()[1].decode()
+    return None
 
 
 def _read_process(pid: str, part: str) -> bytes:

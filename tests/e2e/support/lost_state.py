@@ -13,15 +13,8 @@ class LostState:
     def __init__(self, rehearsal: Rehearsal) -> None:
         self._rehearsal, self._talosconfig = rehearsal, rehearsal.project / "talosconfig"
         self._talosconfig.write_text(rehearsal.talosconfig())
-        self._configs, self._since = rehearsal.configurations(), len(rehearsal.journal())
         for folder in ("stacks", "backups", "history"):
             shutil.rmtree(rehearsal.run.folder / "state/.pulumi" / folder, ignore_errors=True)
 
     def recover(self, *, fails: bool = False) -> str:
         return self._rehearsal.cli("recover", "--talosconfig", str(self._talosconfig), "--yes", fails=fails)
-
-    def assert_nothing_changed(self) -> None:
-        assert self._rehearsal.steps() == {}
-        has_same_configs = self._rehearsal.configurations() == self._configs  # a diff would show their secrets
-        assert has_same_configs
-        assert DISRUPTIVE_EVENTS.isdisjoint(entry["event"] for entry in self._rehearsal.journal()[self._since :])

@@ -1,4 +1,4 @@
-"""Gateway ports that updates and commands share. tests/e2e/test_staging.py covers complete updates."""
+"""Gateway ports that updates and commands share. tests/e2e/test_scaleway.py covers complete updates."""
 
 import asyncio
 import os

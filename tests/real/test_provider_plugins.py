@@ -14,7 +14,7 @@ from tests.components import every_key
 from tests.e2e.support.rehearsal import Rehearsal, first_json
 from tests.topology.stacks import valid
 
-pytestmark = pytest.mark.stack
+pytestmark = pytest.mark.search
 
 
 def find_plugin(name: str) -> str:
