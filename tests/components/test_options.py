@@ -84,7 +84,7 @@ def urns(resources: Requests, kind: str) -> set[str]:
 
 
 def urn_suffixes(dependencies: Iterable[str]) -> set[str]:
-    return {urn.rpartition("$")[2] for urn in dependencies}
+    return {urn.split("::", 2)[-1].rpartition("$")[2] for urn in dependencies}
 
 
 @pytest.mark.parametrize(
