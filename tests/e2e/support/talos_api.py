@@ -36,8 +36,3 @@ async def apply_configs(config: str, by_address: dict[str, str], dry_run: bool =
 async def reset_node(config: str, address: str, graceful: bool = True) -> None:
     async with _connect(config, address) as client:
         await client.reset(graceful=graceful, reboot=True)
-
-
-async def upgrade_talos(config: str, address: str, image: str) -> None:
-    async with _connect(config, address) as client:
-        await client.upgrade(image)
