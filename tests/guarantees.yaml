@@ -1071,7 +1071,7 @@ Security:
   - text: A rotation does not begin if a node would stop it.
     every_run:
       - components/rollout/test_rotation_preflight.py::test_rotation_does_not_begin_if_a_node_would_stop_it
-      - e2e/test_repairs.py::test_dead_nodes_keep_a_rotation_from_beginning_until_they_are_replaced_or_retired
+      - e2e/test_repairs.py::test_dead_nodes_keep_a_rotation_from_beginning_and_are_replaced_or_retired
   - text: An unreachable node stops a rotation while both CAs work.
     every_run:
       - lifecycle/rotation/test_rotation.py::test_dead_node_blocks_rotation_unless_it_is_being_removed
