@@ -118,6 +118,16 @@ def test_rebuild_imports_the_secrets_and_repeats_no_rotation():
     assert registered["RotatedSecrets", "rotated-secrets"].object[ALREADY_ROTATED] is True
 
 
+def test_rotation_may_skip_only_the_node_that_is_replaced(monkeypatch):
+    cluster = small_cluster("bare-metal")
+    state = deploy(cluster, monkeypatch)
+    membership = next(item["urn"] for item in state if item["urn"].endswith(f"{tokens.MEMBERSHIP}::{WORKER}"))
+    monkeypatch.setenv("PULUMI_OPTION_REPLACE", membership)
+    inputs = MessageToDict(preview(cluster | {"secrets": {"rotations": {"talos": 1}}})["Rotation", "rotation"].object)
+    leaves = {node["node"]: node["leaves"] for node in (*inputs["controlPlanes"], *inputs["workers"])}
+    assert leaves == {CONTROL_PLANE: False, WORKER: True}
+
+
 @pytest.mark.parametrize("kind", ["openstack", "scaleway"])
 def test_rebuild_creates_no_second_cluster_while_ids_are_missing(kind):
     with pytest.raises(pulumi.RunError, match=r"nodes\[1\]\.adopt: is missing, so the resource would be created again"):
