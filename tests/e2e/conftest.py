@@ -1,11 +1,10 @@
-"""Fixtures that provide labs: shared by a module, or private to one test."""
+"""The settings of the labs in which the stories run."""
 
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from tests.e2e.support.rehearsal import LAB_IMPORTS, Rehearsal
+from tests.e2e.support.rehearsal import LAB_IMPORTS
 
 
 @pytest.fixture(autouse=True, scope="module")
@@ -23,21 +22,3 @@ def lab_imports() -> Iterator[None]:
         for name, value in LAB_IMPORTS.items():
             patch.setenv(name, value)
         yield
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rehearsal]:
-    """The example stack ``lab``, deployed."""
-    rehearsal = Rehearsal(tmp_path_factory.mktemp("cluster"))
-    with rehearsal.deployed():
-        yield rehearsal
-
-
-@pytest.fixture
-def rehearsal(tmp_path: Path) -> Iterator[Rehearsal]:
-    """The example stack ``lab``, with its lab not yet started."""
-    rehearsal = Rehearsal(tmp_path)
-    try:
-        yield rehearsal
-    finally:
-        rehearsal.down()

@@ -175,10 +175,6 @@ class Rehearsal:
         """Run the update that ``save_plan`` has saved."""
         return self.cli("up", "--plans", str(self.run.folder), "--yes", stack=stack)
 
-    def wrapped_pulumi(self, *arguments: str) -> str:
-        """Run `talos-stacks pulumi` in the project, and return all of its output."""
-        return self.command("sh", "-c", 'cd "$0" && talos-stacks pulumi "$@" 2>&1', str(self.project), *arguments)
-
     def _cli_command(self, arguments: tuple[str, ...], stack: str) -> list[str]:
         return [sys.executable, "-m", "talos_stacks.cli", *arguments, "--project", str(self.project), "--stack", stack]
 
