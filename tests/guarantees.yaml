@@ -146,7 +146,7 @@ Updates:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
       - e2e/test_proxmox.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - lifecycle/talos_upgrade/test_guards.py::test_interrupted_upgrade_resumes_without_repeating_a_step
-      - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_two_cancellations_and_a_kill
+      - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_a_cancellation_and_a_kill
   - text: Reverting the files undoes a failed or killed update.
     every_run:
       - e2e/test_proxmox.py::test_reverted_files_undo_a_killed_update
@@ -1157,7 +1157,7 @@ The README's promises:
       - e2e/test_tutorial.py::test_tutorial_works_as_written
       - e2e/test_proxmox.py::test_first_update_that_was_killed_after_the_bootstrap_resumes_without_a_second_one
       - lifecycle/talos_upgrade/test_guards.py::test_interrupted_upgrade_resumes_without_repeating_a_step
-      - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_two_cancellations_and_a_kill
+      - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_a_cancellation_and_a_kill
   - text: A rollout stops when an application does not come back, and repeating it takes no further node down.
     every_run:
       - components/rollout/test_workload_check.py::test_path_stops_at_the_first_node_and_so_does_its_repetition

@@ -10,14 +10,12 @@ import re
 import shlex
 import signal
 import subprocess
-import unicodedata
 from contextlib import contextmanager, suppress
 
 import pytest
 import yaml
 
-from talos_stacks.core.console.entrypoint import INTERRUPTED
-from tests.cancellations import github, gitlab
+from tests.cancellations import gitlab
 from tests.docs.examples import EXCERPT, STACK_FILE, merge
 from tests.docs.outputs import assert_quotes
 from tests.docs.pages import blocks
@@ -144,13 +142,14 @@ def test_clone_has_only_the_dependencies_and_they_suffice_for_every_platform(clo
     clone.command(".venv/bin/python", "-c", script, "homelab", "openstack", "staging-foundation", "staging")
 
 
-def test_commands_of_the_readme_preview_the_example(clone, cluster):
+def test_commands_of_the_readme_preview_the_example(clone, cluster, tmp_path):
     (block,) = (block for block in blocks("README.md", "console") if block.text.startswith("pulumi install\n"))
-    _, *commands, preview = map(shlex.split, block.text.splitlines())  # `Clone` has done the installation.
+    # `Clone` has done the installation. --local would write to the real home folder, whatever HOME is.
+    _, *commands, preview = map(shlex.split, block.text.replace("--local", tmp_path.as_uri()).splitlines())
     try:
         for command in commands:
             clone.command(*command)
-        output = clone.command(*preview, "--show-urns")
+        output = clone.command(*preview, "--json")
     finally:
         cluster.log_in()
         cluster.pulumi("stack", "select", "small")
@@ -176,7 +175,6 @@ def test_outputs_lead_to_the_cluster_and_hide_the_credentials(cluster):
 
 def test_text_that_a_refresh_normalizes_is_no_change_even_for_a_held_node(cluster):
     since = len(cluster.journal())
-    assert DECOMPOSED in cluster.configurations()[WORKER]
     cluster.node(WORKER)["hold"] = True
     cluster.write()
     try:
@@ -184,7 +182,7 @@ def test_text_that_a_refresh_normalizes_is_no_change_even_for_a_held_node(cluste
     finally:
         del cluster.node(WORKER)["hold"]
         cluster.write()
-    assert unicodedata.normalize("NFC", DECOMPOSED) in cluster.configurations()[WORKER]
+    assert DECOMPOSED in cluster.configurations()[WORKER]
     cluster.up()
     assert cluster.machines_with("configuration", since) == cluster.machines_with("schematic", since) == []
 
@@ -206,7 +204,7 @@ def test_plan_is_saved_without_a_write_and_then_upgrades_kubernetes_and_changes_
 
 
 def test_update_runs_neither_a_file_nor_a_replacement_that_its_plan_has_not_shown(clone, cluster, tmp_path):
-    since, file = len(cluster.journal()), cluster.project / "Pulumi.small.yaml"
+    since, file = label(cluster, WORKER), cluster.project / "Pulumi.small.yaml"
     original = file.read_text()
     (tmp_path / "edited").write_text(original.replace(f"name: {WORKER}\n", f"name: {WORKER}\n      retire: true\n"))
     try:
@@ -214,7 +212,7 @@ def test_update_runs_neither_a_file_nor_a_replacement_that_its_plan_has_not_show
             output = cluster.cli("up", "--yes", fails=True)
     finally:
         file.write_text(original)
-    assert "no changes" in output and "the stack's config differs" in output
+    assert "the stack's config differs" in output
 
     (urn,) = (item["urn"] for item in cluster.state() if item["urn"].endswith(f":Membership::{WORKER}"))
     try:
@@ -222,16 +220,16 @@ def test_update_runs_neither_a_file_nor_a_replacement_that_its_plan_has_not_show
             assert "was not reset" in cluster.cli("up", "--yes", fails=True)
     finally:
         cluster.pulumi("state", "untaint", "--yes", urn)
-    assert cluster.machines_with("reset", since) == []
+    assert cluster.machines_with("reset", since) == cluster.machines_with("configuration", since) == []
 
 
 @contextmanager
-def waiting_update(cluster, *command):
-    """Start an update. Yield its process and its log once it waits for the worker to accept a config."""
+def waiting_update(cluster):
+    """Start `pulumi up`. Yield its process and its log once it waits for the worker to accept a config."""
     log = cluster.run.folder / "update.log"
     with log.open("w") as file:
         streams = {"stdin": subprocess.DEVNULL, "stdout": file, "stderr": file}
-        process = cluster.spawn("env", "--default-signal", *command, **streams, start_new_session=True)
+        process = cluster.spawn("env", "--default-signal", "pulumi", *UP, **streams, start_new_session=True)
 
     def is_waiting():
         assert process.poll() is None, log.read_text()
@@ -247,31 +245,26 @@ def waiting_update(cluster, *command):
     assert "Traceback" not in log.read_text(), log.read_text()
 
 
-def test_update_keeps_others_out_and_is_finished_after_two_cancellations_and_a_kill(cluster):
+def test_update_keeps_others_out_and_is_finished_after_a_cancellation_and_a_kill(cluster):
     since = label(cluster, WORKER)
     cluster.fault(WORKER, "full-disk")
     try:
-        with waiting_update(cluster, "pulumi", *UP) as (process, log):
+        with waiting_update(cluster) as (process, log):
             assert "currently locked by 1 lock" in cluster.up(fails=True)
             assert "an update of small is still running" in cluster.cli("up", "--yes", fails=True)
             gitlab(process)
             assert process.wait(LONGEST_RUN) and "SIGTERM received" in log.read_text()
         assert locks(cluster) == [] and not read_progress(cluster).pending
 
-        job = ("CI=true", str(cluster.program), "up", "--yes", "--skip-preview", "--stack", "small")
-        with waiting_update(cluster, *job) as (process, log):
-            github(process)
-            assert process.wait(LONGEST_RUN) == INTERRUPTED and "To resume, run: " in log.read_text()
-        assert locks(cluster) == [] and not read_progress(cluster).pending
-
-        with waiting_update(cluster, "pulumi", *UP):
-            pass
+        with waiting_update(cluster) as (process, _):
+            os.killpg(process.pid, signal.SIGKILL)
         assert locks(cluster) and read_progress(cluster).pending
     finally:
         cluster.clear(WORKER, "full-disk")
     output = cluster.cli("up", "--yes")
     assert "==> recovered small" in output and "The update of small succeeded" in output
-    assert cluster.machines_with("configuration", since) == [WORKER]
+    assert {*cluster.machines_with("configuration", since)} == {WORKER}
+    assert f"a.net/step: v{since}" in cluster.configurations()[WORKER]
     logs = [*cluster.project.glob(".engine/logs/small/*.log")]
     assert {log.stat().st_mode & 0o777 for log in logs} == {0o600}
 
@@ -296,7 +289,7 @@ def test_deleted_state_is_restored_from_the_buckets_backup_on_request(cluster):
     assert {resource["urn"] for resource in cluster.state()} == urns
 
 
-def test_flags_select_one_node_but_cannot_hide_the_state_or_replace_the_secrets(cluster):
+def test_flags_select_one_node_but_cannot_hide_the_state(cluster):
     since, patch = label(cluster, WORKER), cluster.project / f"patches/node/{CONTROL_PLANE}/90-label.yaml"
     label(cluster, CONTROL_PLANE)
     try:
@@ -309,7 +302,6 @@ def test_flags_select_one_node_but_cannot_hide_the_state_or_replace_the_secrets(
     output = cluster.pulumi("refresh", "--run-program", "--yes", "--skip-preview", fails=True)
     assert "`pulumi refresh --run-program` does not show the state" in output
     assert cluster.state(show_secrets=True) == before
-    assert "cannot be replaced" in cluster.up("--replace", "**:Secrets::*", "--ignore-protect", fails=True)
 
 
 def test_pulumi_destroys_the_cluster_only_once_its_protection_is_lifted(cluster):

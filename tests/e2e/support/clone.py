@@ -46,6 +46,7 @@ class Clone:
             "PULUMI_SKIP_UPDATE_CHECK": "true",
             "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
             "TALOS_STACKS_DOWNLOADS": "off",  # or the real plugins would replace the lab's
+            "GOGC": os.environ["GOGC"],  # It only makes Pulumi faster.
             "AWS_ACCESS_KEY_ID": _ACCESS_KEY,
             "AWS_SECRET_ACCESS_KEY": _SECRET_KEY,
             "AWS_EC2_METADATA_DISABLED": "true",

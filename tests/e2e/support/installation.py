@@ -25,7 +25,7 @@ def install_wheel(folder: Path) -> Path:
     (packages / "others.pth").write_text(str(dependencies))
     build_tools = {"PYTHONPATH": site.getsitepackages()[0]}
     pip = [folder / "venv/bin/python", "-m", "pip", "install", "--quiet", "--ignore-installed", "--no-build-isolation"]
-    subprocess.run([*pip, wheel], cwd=folder, env=os.environ | OFFLINE | build_tools, check=True)
+    subprocess.run([*pip, "--no-compile", wheel], cwd=folder, env=os.environ | OFFLINE | build_tools, check=True)
     return packages
 
 
