@@ -67,10 +67,6 @@ def encryption(*keys: dict[str, Any]) -> tuple[str, str]:
     return deletion(ENCRYPTION_KIND), document(ENCRYPTION_KIND, config=encryption_config([*keys, {IDENTITY: {}}]))
 
 
-def with_key(lab: Lab, *patches: str) -> str:
-    return lab.configuration("cp1", "controlplane", *encryption(*providers_of(lab.secrets)), *patches)
-
-
 def joined(lab: Lab) -> bool:
     return len(lab.events("kubelet-joined")) == len(MACHINES)
 
@@ -125,18 +121,6 @@ async def test_kubelets_join_with_auto_approved_certificates(client: Client) -> 
     assert approved == ["AutoApproved"] * len(MACHINES)
 
 
-async def test_static_pods_have_mirror_pods(client: Client) -> None:
-    async def all_mirrored() -> bool:
-        mirrors = await pods(client, tier="control-plane")
-        return {pod["metadata"]["labels"]["k8s-app"] for pod in mirrors} == {
-            "kube-apiserver",
-            "kube-controller-manager",
-            "kube-scheduler",
-        }
-
-    await until(all_mirrored, "three mirror pods")
-
-
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
 async def test_pods_become_available_and_a_stuck_update_accounts_for_its_pod(client: Client, kind: str) -> None:
     labels, path = {"app": kind.lower()}, f"/apis/apps/v1/namespaces/default/{kind.lower()}s"
@@ -168,55 +152,54 @@ async def test_pods_become_available_and_a_stuck_update_accounts_for_its_pod(cli
     await until(is_gone, "the pods to be deleted")
 
 
-async def test_new_encryption_key_encrypts_secrets_once_rewritten(cluster: Lab, client: Client) -> None:
+def find_pid(cluster: Lab, app: str) -> int:
+    folder = str(cluster.named("cp1").directory)
+    return next((pid for pid, words in commands() if words[0].endswith(app) and folder in str(words)), 0)
+
+
+async def test_new_images_restart_the_components_and_a_new_key_encrypts_rewritten_secrets(
+    cluster: Lab, client: Client
+) -> None:
     machine = cluster.named("cp1")
     assert machine.session and machine.session.etcd
     stored = machine.session.etcd.local().range
-    before = await stored(SECRETS)
-    assert before and not any(map(_is_encrypted, before.values()))
-    await cluster.apply(machine, with_key(cluster))
+    secrets = await stored(SECRETS)
+    assert secrets and not any(map(_is_encrypted, secrets.values()))
+    kinds = {"kube-apiserver": "KubeAPIServerConfig", "kube-scheduler": "KubeSchedulerConfig"}
+    images = {app: f"registry.k8s.io/{app}:v1.34.1" for app in kinds}
+
+    async def mirror_pods() -> dict[str, StaticPod]:
+        with contextlib.suppress(KubernetesError):
+            found = await static_pods(client, (*kinds, "kube-controller-manager"), machine.hardware.address)
+            return found if len(found) == 3 else {}
+        return {}
+
+    async def are_replaced() -> bool:
+        now = await mirror_pods()
+        return bool(now) and all(
+            now[app].image == images[app] and now[app].ready and now[app].version != before[app].version
+            for app in kinds
+        )
+
+    before = await until(mirror_pods, "three mirror pods")
+    processes = {await until(partial(find_pid, cluster, app), "the process") for app in kinds}
+    patches = (*encryption(*providers_of(cluster.secrets)), *(document(kinds[app], image=images[app]) for app in kinds))
+    await cluster.apply(machine, cluster.configuration("cp1", "controlplane", *patches))
+    await until(are_replaced, "the new mirror pods")
+    assert processes.isdisjoint(find_pid(cluster, app) for app in kinds)
 
     async def all_encrypted() -> bool:
         with contextlib.suppress(KubernetesError):
             await rewrite_secrets(client, "a-key")
         return all(map(_is_encrypted, (await stored(SECRETS)).values()))
 
-    await until(all_encrypted, "all Secrets to be encrypted", within=90)
-    assert (await stored(SECRETS)).keys() == before.keys()
+    await until(all_encrypted, "all Secrets to be encrypted")
+    assert (await stored(SECRETS)).keys() == secrets.keys()
     assert recorded_fingerprint(await client.get(NAMESPACE)) == "a-key"
 
 
 def _is_encrypted(value: bytes) -> bool:
     return value.startswith(b"k8s:enc:secretbox:v1:key2:")
-
-
-@pytest.mark.parametrize("app", ["kube-apiserver", "kube-scheduler"])
-async def test_new_image_restarts_component_and_updates_mirror_pod(cluster: Lab, client: Client, app: str) -> None:
-    machine = cluster.named("cp1")
-    assert machine.session
-
-    async def mirror_pod() -> StaticPod | None:
-        with contextlib.suppress(KubernetesError):
-            return (await static_pods(client, (app,), machine.hardware.address)).get(app)
-        return None
-
-    before = await until(mirror_pod, "the mirror pod")
-
-    def find_pid() -> int:
-        pids = (pid for pid, words in commands() if words[0].endswith(app) and str(machine.directory) in str(words))
-        return next(pids, 0)
-
-    process = await until(find_pid, "the process")
-    kind = {"kube-apiserver": "KubeAPIServerConfig", "kube-scheduler": "KubeSchedulerConfig"}[app]
-    image = f"registry.k8s.io/{app}:v1.34.1"
-    await cluster.apply(machine, with_key(cluster, document(kind, image=image)))
-
-    async def is_replaced() -> bool:
-        pod = await mirror_pod()
-        return bool(pod and pod.image == image and pod.ready and pod.version != before.version)
-
-    await until(is_replaced, "the new mirror pod", within=90)
-    assert find_pid() != process
 
 
 async def test_drain_waits_for_disruption_budget_then_moves_pods(client: Client) -> None:
@@ -561,12 +544,10 @@ async def test_worker_renews_its_lease_only_with_a_route(cluster: Lab, client: C
     await until(has_caught_up, "w1 to renew its Lease")
 
 
-async def test_killed_api_server_is_restarted(cluster: Lab, client: Client) -> None:
-    before, address = len(cluster.events("apiserver-up")), cluster.named("cp1").hardware.address
-    (server,) = (pid for pid, words in commands() if f"--advertise-address={address}" in words)
-    os.kill(server, signal.SIGKILL)
-    await until(lambda: len(cluster.events("apiserver-up")) > before, "the API server is up again")
-    assert len([*await nodes(client)]) == len(MACHINES)
+async def test_killed_component_is_restarted(cluster: Lab) -> None:
+    killed = await until(partial(find_pid, cluster, "kube-scheduler"), "the scheduler")
+    os.kill(killed, signal.SIGKILL)
+    await until(lambda: find_pid(cluster, "kube-scheduler") not in (0, killed), "another scheduler")
 
 
 async def test_cloud_node_stays_tainted_until_controller_manager_works(cluster: Lab, client: Client) -> None:
