@@ -1,19 +1,17 @@
 """Run the suite for real machines (tests/real) in a lab."""
 
 import os
-import pty
 import re
 import signal
 import subprocess
 import sys
-from contextlib import contextmanager
 
 from talos_stacks.simulator.lab.exec import wrap_command
 from talos_stacks.simulator.run import CA_BUNDLE_VARIABLES, EXCLUDED_PREFIXES
 from tests.e2e.support.rehearsal import CHECKOUT
 
 
-def start_suite(lab, variables, stdin=subprocess.DEVNULL):
+def start_suite(lab, variables):
     """Start the suite in the lab's network, as a shell starts a job. Of the lab's variables, it gets only the CA."""
     environment = {
         name: value for name, value in os.environ.items() if not name.lower().startswith(("real_", *EXCLUDED_PREFIXES))
@@ -24,7 +22,7 @@ def start_suite(lab, variables, stdin=subprocess.DEVNULL):
         wrap_command(lab.run, [sys.executable, "-m", "tests.real"]),
         cwd=CHECKOUT,
         env=environment | variables,
-        stdin=stdin,
+        stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,
@@ -44,18 +42,6 @@ def wait_for_suite(process):
 
 def work_folder(lab):
     return lab.project.parent / "work"
-
-
-@contextmanager
-def terminal_with(answer):
-    """Yield a terminal on which a line has been typed."""
-    keyboard, terminal = pty.openpty()
-    try:
-        os.write(keyboard, f"{answer}\n".encode())
-        yield terminal
-    finally:
-        os.close(keyboard)
-        os.close(terminal)
 
 
 def passed_steps(result):

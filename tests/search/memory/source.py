@@ -12,7 +12,7 @@ NOT_SWEPT = {
     "It only reads the cluster": ("access", "export", "etcd snapshot"),
     "It contacts no node": (tokens.GUARD, tokens.IMAGE_FILE, tokens.PASSWORD, tokens.ROTATED_SECRETS),
 }
-"""The commands and resources that are not in the table, besides those that the careless operator leaves out."""
+"""The commands and resources that are not in the table, besides those that the whole stacks leave out."""
 NOT_REACHED = {
     "It runs only after a failure, so the faults lead to it": ("talos_stacks/lifecycle/node/config_trial.py::unstage",),
     "It needs a node without its images, as in lifecycle/health/test_pulling.py": (
