@@ -25,6 +25,7 @@ from tests.checkout import ROOT
 from tests.e2e.support import talos_api
 from tests.e2e.support.rehearsal import ENVIRONMENT, LAB_IMPORTS, Rehearsal
 from tests.search.clusters import COPY, SMALL, TRIO, Cluster, Json
+from tests.search.stacks import talos_calls
 from tests.versions import TALOS
 from tests.waiting import eventually
 
@@ -183,7 +184,7 @@ class Site:
         for name in cluster.addresses:
             self._create_machine(self._hardware(cluster, name))
         configs = {address: self.configs[name] for name, address in cluster.addresses.items()}
-        self.lab.call(talos_api.create_cluster_from, (self.export(cluster) / "secrets.yaml").read_text(), configs)
+        self.lab.call(talos_calls.create_cluster, (self.export(cluster) / "talosconfig").read_text(), configs)
         self._wait_until_healthy(cluster)
 
     def _hardware(self, cluster: Cluster, name: str) -> Json:
