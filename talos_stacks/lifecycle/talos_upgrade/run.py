@@ -400,8 +400,11 @@ class _Upgrade:
     async def _rolled_back(self, observed: UpgradeObservation) -> None:
         """Report a rollback. Raises OperationError, unless it was an earlier update's attempt, which is retried."""
         await self._node.finish()
+        booted, wanted = observed.version, self._release.version
+        if booted == wanted:
+            booted, wanted = f"its old image of {booted}", self._release.image
         problem = (
-            f"{label(self._machine)}: rebooted into {observed.version} instead of {self._release.version}:"
+            f"{label(self._machine)}: rebooted into {booted} instead of {wanted}:"
             " Talos rolled back, or the installer failed"
         )
         if not self._has_started:

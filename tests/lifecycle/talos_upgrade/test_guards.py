@@ -168,6 +168,14 @@ async def test_rollback_fails_the_upgrade(memory, operation):
     assert_ends_on(memory, VERSION)
 
 
+async def test_rollback_to_the_same_version_names_the_image(memory):
+    memory["w1"].rolls_back = True
+    image = f"registry.example.net/installer/{'a' * 64}:{VERSION}"
+    task = memory.task(TalosInstallation, "w1", **TARGET | {"version": VERSION, "schematic": "a" * 64, "image": image})
+    with pytest.raises(OperationError, match=f"rebooted into its old image of {VERSION} instead of {image}"):
+        await upgrade_node(task, memory.credentials, memory.report, adopt=False)
+
+
 async def test_rollback_of_an_earlier_update_is_retried(memory):
     mark_upgrade(memory, "w1", boot="earlier")
     await run(memory, "upgrade", "w1")
