@@ -14,21 +14,16 @@ class Row:
     section: str
     text: str
     every_run: tuple[str, ...]
-    later: tuple[str, ...]
 
 
 def read_rows(text: str) -> list[Row]:
     return [
-        Row(section, row["text"], _test_ids(row, "every_run"), _test_ids(row, "later"))
+        Row(section, row["text"], tuple(f"tests/{test}" for test in row["every_run"]))
         for section, rows in yaml.load(text, yaml.CSafeLoader).items()
         for row in rows
     ]
 
 
-def _test_ids(row: dict, key: str) -> tuple[str, ...]:
-    return tuple(f"tests/{test}" for test in row.get(key, ()))
-
-
 ROWS = read_rows((ROOT / "tests/guarantees.yaml").read_text())
 EVERY_RUN = frozenset(test for row in ROWS for test in row.every_run)
-"""The test functions that every CI run selects, apart from their cases with the marker ``exhaustive``."""
+"""The test functions that every CI run selects, apart from their cases with the marker ``search``."""

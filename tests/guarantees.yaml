@@ -1,7 +1,6 @@
 # The promises of the README and the manual, each with its tests below tests/.
 #
-# every_run: The markers of these tests select them for every commit, and CI fails if one skips.
-# later: These tests run at night or before a release.
+# every_run: Every submission runs these tests, and CI fails if one skips.
 #
 # Before you cite a test, break the guard once and see that test fail. Break the line that enforces the decision:
 # a test of a check alone still passes when its caller ignores the result.
@@ -1055,7 +1054,6 @@ Security:
     every_run:
       - migration/talos/test_round_trip.py::test_encrypted_configs_are_decrypted_and_their_values_stay_secret
       - migration/talos/test_topf.py::test_protected_value_is_not_written
-    later:
       - migration/talos/test_encrypted_values.py::test_encrypted_values_become_secrets_wherever_they_appear
   - text: The secrets of an imported Pulumi state stay secret.
     every_run:

@@ -8,23 +8,16 @@ from collections.abc import Iterable
 
 import pytest
 
-TIERS = ("fast", "integration", "exhaustive", "search")
+TIERS = ("fast", "integration", "search")
 """`make test` runs the first, and each of the others has a make target of its name."""
 EVERY_COMMIT = TIERS[:2]
 _MARKERS = {
-    "search": ("search", "a campaign or a kill sweep, which runs before a release"),
-    "exhaustive": ("exhaustive", "a variation or a long sweep of inputs, which runs at night"),
-    "smoke": ("integration", "a whole stack that runs for every commit"),
+    "search": ("search", "a search, or a grid of which every submission runs a sample; it runs before a release"),
     "stack": ("integration", "a story, which deploys a whole stack with Pulumi in a lab"),
-    "slow": ("integration", "runs for every commit, but takes too long for `make test`"),
-    "needs": (
-        "integration",
-        "needs(tool) asks for a tool that `make test` does not build",
-    ),
+    "slow": ("integration", "runs for every submission, but takes too long for `make test`"),
+    "needs": ("integration", "needs(tool) asks for a tool that `make test` does not build"),
 }
 """The tier and the meaning of each marker. If a test has several, the first one here decides."""
-_ON_REQUEST = ("exhaustive", "search")
-"""The markers of the tests that plain `pytest` leaves out."""
 _COUNTS = pytest.StashKey[Counter]()
 
 
@@ -38,7 +31,7 @@ def tier_of(item: pytest.Item) -> str:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--tier", "--suite", action="append", choices=TIERS, help="run the tests of this tier; repeatable")
+    parser.addoption("--tier", action="append", choices=TIERS, help="run the tests of this tier; repeatable")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -49,12 +42,10 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     config.stash[_COUNTS] = Counter(map(tier_of, items))
-    if config.option.tier:
-        items[:] = [item for item in items if tier_of(item) in config.option.tier]
-    else:
-        # Whoever names only such tests on the command line has asked for them.
-        asked_for = {None, *(marker for marker in _ON_REQUEST if marker in config.option.markexpr)}
-        items[:] = [item for item in items if _request_marker(item) in asked_for] or items
+    selected = [item for item in items if tier_of(item) in (config.option.tier or EVERY_COMMIT)]
+    # Whoever names only searches on the command line has asked for them.
+    if selected or config.option.tier:
+        items[:] = selected
     items.sort(key=_start_order)
 
 
@@ -65,26 +56,11 @@ def pytest_report_collectionfinish(config: pytest.Config) -> str | None:
     return f"{counts.total()} tests in all: " + ", ".join(f"{counts[tier]} {tier}" for tier in TIERS)
 
 
-def _request_marker(item: pytest.Item) -> str | None:
-    return next((marker for marker in reversed(_ON_REQUEST) if item.get_closest_marker(marker)), None)
-
-
-def _start_order(item: pytest.Item) -> tuple[int, str, str]:
+def _start_order(item: pytest.Item) -> tuple[int, str]:
     """Return a sort key that puts long files first, so that no worker is left alone with one at the end.
 
-    The tests of a file keep their order, unless a marker separates them, because one may build on another.
+    The tests of a file keep their order.
     """
     of_file = {marker.name for marker in item.getparent(pytest.Module).own_markers}
     kinds = ("xdist_group", "stack", *_MARKERS)
-    rank = next((rank for rank, marker in enumerate(kinds) if marker in of_file), len(kinds))
-    return rank, str(item.path), _request_marker(item) or ""
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_teardown(item: pytest.Item, nextitem: pytest.Item | None) -> None:
-    """Give a file's exhaustive tests and its searches fresh fixtures, because the others may leave no usable cluster.
-
-    pytest has no public way to end a module's fixtures before its last test.
-    """
-    if nextitem is not None and _request_marker(nextitem) != _request_marker(item):
-        item.session._setupstate.teardown_exact(item.getparent(pytest.Module).parent)
+    return next((rank for rank, marker in enumerate(kinds) if marker in of_file), len(kinds)), str(item.path)

@@ -10,7 +10,7 @@ from functools import cache
 import pytest
 
 from tests.checkout import ROOT
-from tests.guarantees import EVERY_RUN, ROWS, read_rows
+from tests.guarantees import EVERY_RUN, ROWS
 from tests.tiers import EVERY_COMMIT, tier_of_markers
 
 CLAIMS = [row.text for row in ROWS if row.section == "The README's promises"]
@@ -70,16 +70,12 @@ def test_every_row_cites_a_test_for_every_ci_run():
 
 
 def test_cited_tests_exist():
-    assert [test for row in ROWS for test in (*row.every_run, *row.later) if not is_defined(test)] == []
+    assert [test for test in sorted(EVERY_RUN) if not is_defined(test)] == []
 
 
 def test_markers_select_the_cited_tests_for_every_commit():
     left_out = [test for test in sorted(EVERY_RUN) if not runs_for_every_commit(marks_of(test))]
-    assert left_out == [], "give a whole stack the marker `smoke`, or cite the test under `later`"
-
-
-def test_no_test_is_cited_in_both_columns():
-    assert [test for row in ROWS for test in row.later if test in EVERY_RUN] == []
+    assert left_out == [], "a search cannot prove a promise; cite a test that every submission runs"
 
 
 def test_claims_quote_the_readme():
@@ -97,21 +93,15 @@ def test_new_claim_is_detected():
     assert unquoted_words(readme, CLAIMS) == ["It", "never", "fails"]
 
 
-def test_row_with_only_a_later_test_has_none_for_every_run():
-    (row,) = read_rows("Data: [{ text: '`up` works.', later: ['a.py::test_b'] }]")
-    assert (row.text, row.every_run, row.later) == ("`up` works.", (), ("tests/a.py::test_b",))
-
-
 @pytest.mark.parametrize(
     ("mark", "runs"),
     [
-        (pytest.mark.exhaustive, False),
+        (pytest.mark.search, False),
         (pytest.mark.skip, False),
         (pytest.mark.parametrize("value", []), False),
-        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.exhaustive)]), False),
-        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.exhaustive), 2]), True),
-        (pytest.mark.stack, False),
-        (pytest.mark.smoke, True),
+        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.search)]), False),
+        (pytest.mark.parametrize("value", [pytest.param(1, marks=pytest.mark.search), 2]), True),
+        (pytest.mark.stack, True),
     ],
 )
 def test_markers_that_leave_no_case_are_detected(mark, runs):
