@@ -1079,7 +1079,7 @@ Security:
       - components/state/test_cert_renewal.py::test_kubeconfig_certificate_is_renewed_with_the_deployed_ca
       - cli/test_state.py::test_expiring_certificate_is_replaced_with_one_for_an_hour
       - components/state/test_cert_renewal.py::test_cluster_gives_pulumi_the_renewal_as_its_state_migration
-      - e2e/test_upgrade.py::test_expired_client_certificates_and_reordered_entries_change_no_node
+      - e2e/test_upgrade.py::test_expired_client_certificates_are_renewed_without_changing_a_node
   - text: A new Scaleway Instance boots `nocloud`, and an existing one keeps its image and installer.
     every_run:
       - components/platforms/test_scaleway_images.py::test_existing_instances_keep_their_platform_beside_a_new_one

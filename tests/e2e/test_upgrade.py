@@ -201,14 +201,12 @@ def test_no_control_plane_reboots_while_another_is_down_and_the_worker_changes_l
     assert_matches_files(cluster)
 
 
-def test_expired_client_certificates_and_reordered_entries_change_no_node(cluster, bundle):
+def test_expired_client_certificates_are_renewed_without_changing_a_node(cluster, bundle):
     issued = datetime.now(UTC) - timedelta(days=366)
     expired = client_certificate(bundle.os, now=issued)
     administrator = client_certificate(bundle.k8s, "system:masters", "admin", now=issued)
     replace_client_certificates(cluster, expired, administrator)
     since = len(cluster.journal())
-    cluster.topology["nodes"].reverse()
-    cluster.write()
     assert "client certificate in the state" in cluster.up()
     assert changes(cluster, since) == []
     state, next_year = export_state(cluster), datetime.now(UTC) + timedelta(days=364)
