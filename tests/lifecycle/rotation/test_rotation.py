@@ -1,5 +1,6 @@
 """Rotating CAs and the bootstrap token: the config edits, a rotation with real TLS, and its gates."""
 
+import asyncio
 import base64
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
@@ -181,15 +182,11 @@ class Rotation:
 
 
 STEP_MESSAGES = (
-    "trusts the new Talos",
     "uses the new Talos CA and still",
-    "trusts only the new Talos CA",
-    "trusts the new Kubernetes",
     "uses the new Kubernetes CA and still",
-    "trusts only the new Kubernetes CA",
     "uses the new bootstrap token",
 )
-"""The progress message after each step on the first node."""
+"""The progress of the first node at the points where it has a secret that the other does not use yet."""
 
 
 @pytest.mark.asyncio(loop_scope="module")
@@ -249,6 +246,20 @@ async def test_control_planes_change_one_at_a_time_and_drop_the_old_ca_after_the
     await rotate_in_memory(memory, CaHistory(pairs[:1], pairs[:2]))
     applied = [call.target for call in memory.calls if call.name == "ApplyConfiguration"]
     assert applied == ["cp1", "cp2", "cp3", "w1"] * 2 + ["w1", "cp1", "cp2", "cp3"] and down == []
+
+
+async def test_rotation_that_is_killed_after_every_apply_repeats_none(configured, pairs):
+    configured.max_calls = 20_000
+    history, applies = CaHistory(pairs[:2], pairs[:2]), 2 * len(RotationStep) * len(configured.machines)
+    for _ in range(applies):
+        task = asyncio.create_task(rotate_in_memory(configured, history))
+        configured.after("ApplyConfiguration", task.cancel)
+        with pytest.raises(asyncio.CancelledError):
+            await task
+    await rotate_in_memory(configured, history)
+    kinds, machines = (CaKind.TALOS, CaKind.KUBERNETES), configured.machines.values()
+    assert {configured_cas(machine.config, kind) for machine in machines for kind in kinds} == {(*crt(pairs[1]), ())}
+    assert len(configured.requests("ApplyConfiguration")) == applies
 
 
 async def test_resumed_rotation_waits_for_the_first_control_plane(configured, pairs):

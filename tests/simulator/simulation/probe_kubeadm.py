@@ -1,6 +1,7 @@
-"""Probe the lab's kubeadm cluster with its admin kubeconfig. Arguments: FOLDER [ADDRESS ...].
+"""Probe the lab's kubeadm cluster with its admin kubeconfig. Arguments: FOLDER TOKENS.
 
-The first run creates a Secret and a service account token. Every run prints how each API server sees them.
+The first run creates a Secret and a service account token. Every run waits until the cluster has that number of
+bootstrap tokens, and prints how the API server sees the two.
 """
 
 import asyncio
@@ -10,8 +11,9 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from talos_stacks.clients.kubernetes import Client
+from talos_stacks.clients.kubernetes import Client, KubernetesError
 from talos_stacks.clients.talos.kubernetes import Identity
+from talos_stacks.core.concurrency import poll
 
 SECRETS = "/api/v1/namespaces/default/secrets"
 KUBE_SYSTEM = "/api/v1/namespaces/kube-system/secrets"
@@ -20,7 +22,7 @@ REVIEWS = "/apis/authentication.k8s.io/v1/tokenreviews"
 
 
 async def probe(client: Client, token: str) -> dict[str, Any]:
-    """Return the Secret's value, the token's user, the Nodes, the number of bootstrap tokens and the API servers."""
+    """Return the Secret's value, the token's user, the Nodes and the API servers."""
     secret = await client.get(f"{SECRETS}/before")
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
     slices = await client.get("/apis/discovery.k8s.io/v1/namespaces/default/endpointslices/kubernetes")
@@ -28,26 +30,29 @@ async def probe(client: Client, token: str) -> dict[str, Any]:
         "secret": base64.b64decode(secret["data"]["key"]).decode(),
         "user": (await client.post(REVIEWS, review))["status"].get("user", {}).get("username"),
         "nodes": [node["metadata"]["name"] for node in (await client.get("/api/v1/nodes"))["items"]],
-        "tokens": len((await client.get(KUBE_SYSTEM, fieldSelector="type=bootstrap.kubernetes.io/token"))["items"]),
         "endpoints": sorted(address for endpoint in slices["endpoints"] for address in endpoint["addresses"]),
     }
 
 
-async def main(folder: Path, addresses: list[str]) -> dict[str, Any]:
-    """Probe the API server at each address, or the cluster endpoint if there are none."""
+async def has_tokens(client: Client, count: int) -> bool:
+    try:
+        tokens = await client.get(KUBE_SYSTEM, fieldSelector="type=bootstrap.kubernetes.io/token")
+        return len(tokens["items"]) == count and await client.ready()
+    except KubernetesError:
+        return False
+
+
+async def main(folder: Path, tokens: int) -> dict[str, Any]:
     kubeconfig = (folder / "admin.conf").read_text()
     endpoint = next(line.split()[-1] for line in kubeconfig.splitlines() if line.strip().startswith("server:"))
-    context, token_file = Identity.of(kubeconfig).context(), folder / "service-account-token"
-    if not token_file.exists():
-        async with Client(endpoint, context) as client:
+    token_file = folder / "service-account-token"
+    async with Client(endpoint, Identity.of(kubeconfig).context()) as client:
+        assert await poll(lambda: has_tokens(client, tokens), until=bool, interval=0.5, timeout=240)
+        if not token_file.exists():
             await client.post(SECRETS, {"metadata": {"name": "before"}, "stringData": {"key": "value"}})
             response = await client.post(TOKEN, {"spec": {"expirationSeconds": 3600}})
             token_file.write_text(response["status"]["token"])
-    results = {}
-    for url in [f"https://{address}:6443" for address in addresses] or [endpoint]:
-        async with Client(url, context) as client:
-            results[url] = await probe(client, token_file.read_text())
-    return results
+        return await probe(client, token_file.read_text())
 
 
-sys.stdout.write(json.dumps(asyncio.run(main(Path(sys.argv[1]), sys.argv[2:]))))
+sys.stdout.write(json.dumps(asyncio.run(main(Path(sys.argv[1]), int(sys.argv[2])))))
