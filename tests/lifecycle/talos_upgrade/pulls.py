@@ -9,7 +9,6 @@ import pytest
 from talos_stacks.clients.talos import Client
 from talos_stacks.simulator.machine import releases
 
-HINT = r"check that the node can reach factory\.talos\.dev .*`talosctl -n [\d.]+ dmesg`"
 TIMEOUT = r"dial tcp \S+ i/o timeout; give the node a way to \S+ with network\.proxy or network\.registryMirrors"
 with_and_without_retries = pytest.mark.parametrize("retries", [False, True], ids=["one attempt", "silent retries"])
 

@@ -1,9 +1,6 @@
 """Patches for the configurations of simulated machines."""
 
-import json
-
 from tests.documents import document
-from tests.versions import TALOS
 
 SCHEMATIC = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 """The schematic without extensions."""
@@ -38,9 +35,3 @@ def install_on(match: str, image: str = "") -> str:
     """Return a patch that installs Talos on the disk that a CEL expression selects."""
     fields = {"installer": {"image": image}} if image else {}
     return document("UnattendedInstallConfig", provisioning={"diskSelector": {"match": match}}, **fields)
-
-
-def install_field(**settings: object) -> tuple[str, str]:
-    """Return the patches that replace the UnattendedInstallConfig with ``machine.install``, as a raise may keep it."""
-    install = {"disk": "/dev/sda", "image": installer(TALOS), **settings}
-    return deletion("UnattendedInstallConfig"), json.dumps({"machine": {"install": install}})
