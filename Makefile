@@ -64,7 +64,7 @@ test-integration: setup $(TEST_TOOLS) ## run the other tests of every submission
 # Hypothesis marks its own tests, which then draw new examples too.
 .PHONY: test-search
 test-search: setup $(TEST_TOOLS) $(if $(TESTS),,default-kubernetes) ## run the searches with a fresh seed, before a release: make test-search [TESTS=tests/search] [SEED=7] [N=10]
-	@export SEED=$(or $(SEED),$$RANDOM); echo "==> the seed is $$SEED"; $(PYTEST) $(JUNIT) -m "search or hypothesis" --tier fast --tier integration --tier search $(TESTS)
+	@export SEED=$(or $(SEED),$$RANDOM); echo "==> the seed is $$SEED"; $(PYTEST) $(JUNIT) -m "search or hypothesis" $(TESTS)
 
 PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,tutorial released_state upgrade repairs))
 .PHONY: test-pulumi

@@ -48,6 +48,7 @@ def run(pytester, monkeypatch):
         (["--tier=search"], ["search", "grid[2]"]),
         (["--tier=fast", "--tier=search"], ["search", "plain", "grid[1]", "grid[2]"]),
         ([], ["plain", "slow", "needs", "stack", "grid[1]"]),
+        (["-m", "search"], ["search", "grid[2]"]),
         (["test_marked.py::test_search"], ["search"]),
         (["--tier=fast", "test_marked.py::test_search"], []),
     ],
@@ -71,7 +72,7 @@ def tiers_that_run(script):
     """Return the tiers that the make targets of a script select."""
     recipes = dict(re.findall(r"^([a-z-]+):.*\n((?:\t.*\n)+)", (ROOT / "Makefile").read_text(), re.MULTILINE))
     targets = re.findall(r"make ([a-z-]+)$", script, re.MULTILINE)
-    return [tier for target in targets for tier in re.findall(r"--tier (\w+)", recipes.get(target, ""))]
+    return [tier for target in targets for tier in re.findall(r'(?:--tier |-m ")(\w+)', recipes.get(target, ""))]
 
 
 def test_release_waits_for_the_tiers_of_a_submission_and_for_the_searches():
@@ -80,7 +81,7 @@ def test_release_waits_for_the_tiers_of_a_submission_and_for_the_searches():
     assert not any("if" in job for job in jobs.values())
     submission = tiers_that_run((ROOT / ".ci/run").read_text())
     release = tiers_that_run("\n".join(step.get("run", "") for step in jobs["search"]["steps"]))
-    assert (tuple(submission), tuple(release)) == (tiers.EVERY_COMMIT, tiers.TIERS)
+    assert (tuple(submission), (*submission, *release)) == (tiers.EVERY_COMMIT, tiers.TIERS)
 
 
 @pytest.mark.parametrize(

@@ -42,7 +42,8 @@ def pytest_configure(config: pytest.Config) -> None:
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     config.stash[_COUNTS] = Counter(map(tier_of, items))
-    selected = [item for item in items if tier_of(item) in (config.option.tier or EVERY_COMMIT)]
+    wanted = config.option.tier or (TIERS if "search" in config.option.markexpr else EVERY_COMMIT)
+    selected = [item for item in items if tier_of(item) in wanted]
     # Whoever names only searches on the command line has asked for them.
     if selected or config.option.tier:
         items[:] = selected
