@@ -175,7 +175,7 @@ def test_killed_rotation_of_all_secrets_resumes_with_the_same_new_ones_and_expos
 
 def test_update_stops_after_the_loss_of_etcd_until_the_restore_that_it_names(cluster):
     since = len(cluster.journal())
-    cluster.call(reset_node, cluster.talosconfig(), ADDRESS, False)
+    cluster.call(reset_node, cluster.talosconfig(), ADDRESS)
     eventually(lambda: cluster.machines_with("maintenance", since), what="maintenance mode")
     with cluster.confirming(CONTROL_PLANE):  # Without a preview, the refresh stores that the node was reset.
         error = cluster.pulumi(*UP, "--refresh", fails=True)

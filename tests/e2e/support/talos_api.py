@@ -33,6 +33,7 @@ async def apply_configs(config: str, by_address: dict[str, str], dry_run: bool =
     return details
 
 
-async def reset_node(config: str, address: str, graceful: bool = True) -> None:
+async def reset_node(config: str, address: str) -> None:
+    """Erase the config and the data of a node. Talos stays on its disk, and boots into maintenance mode."""
     async with _connect(config, address) as client:
-        await client.reset(graceful=graceful, reboot=True)
+        await client.reset(graceful=False, reboot=True, labels=("STATE", "EPHEMERAL"))
