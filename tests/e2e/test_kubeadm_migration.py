@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -211,7 +212,7 @@ def test_person_in_no_group_gets_nothing(people):
 
 def test_audit_log_names_the_person_but_not_the_content(cluster, people):
     def read_log():
-        return "".join(log_file(cluster.run.folder / "machines" / name).read_text() for name in ("cp-1", "cp-2"))
+        return "".join(file.read_text() for file in cluster.run.folder.glob(str(log_file(Path("machines/*")))))
 
     def events(kind):
         lines = (line for line in read_log().splitlines(keepends=True) if line.endswith("\n"))
@@ -237,6 +238,7 @@ def test_update_ends_the_login_of_a_removed_group_and_syncs_only_its_own_objects
     del cluster.topology["talosAccess"]["visitors"]
     set_config_maps(cluster, first={"a": "2"}, new={"a": "1"}, theirs={"a": "2"})
     set_secrets(cluster, changed={"a": "hunter2-new"})
+    cluster.topology["waivers"] = [{"check": "secret-in-clear", "reason": "the test needs a literal"}]
     cluster.write()
     output = cluster.up("--diff")
     assert "vera@example.net is in no group that has" in vera.login(fails=True)

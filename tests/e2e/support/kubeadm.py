@@ -112,7 +112,3 @@ def migrate(rehearsal: Rehearsal) -> str:
     output = up_log(rehearsal).read_text()
     assert process.returncode == 0, output[-6000:]
     return output
-
-
-def kubeadm_finish(rehearsal: Rehearsal, *options: str) -> str:
-    return rehearsal.cli("kubeadm", "finish", *options)
