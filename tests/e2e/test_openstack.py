@@ -6,6 +6,7 @@ from itertools import groupby, takewhile
 import pytest
 import yaml
 
+from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
 from talos_stacks.simulator.rehearsal.replay import History
 from talos_stacks.state import StateIndex
 from tests.advice.reading import arguments_of
@@ -105,4 +106,4 @@ def test_destroy_leaves_only_the_boot_image_and_the_external_network(cluster):
     assert not checkpoint(cluster).get("resources") and cluster.machines() == {}
     things = json.loads((cluster.run.folder / "openstack.json").read_text())["things"].values()
     assert sorted(thing["kind"] for thing in things) == ["image", "network"]
-    assert cluster.journal("violation") == []
+    assert {entry["invariant"] for entry in cluster.journal("violation")} <= {QUORUM, TWO_DOWN}, "only etcd may end"
