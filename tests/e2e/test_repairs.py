@@ -179,14 +179,14 @@ def test_update_stops_after_the_loss_of_etcd_until_the_restore_that_it_names(clu
     eventually(lambda: cluster.machines_with("maintenance", since), what="maintenance mode")
     with cluster.confirming(CONTROL_PLANE):  # Without a preview, the refresh stores that the node was reset.
         error = cluster.pulumi(*UP, "--refresh", fails=True)
-    # Pulumi masks the name of the BMCs' user, which is also a part of the snapshot's path.
-    variable, name = re.search(r"run `(\S+) [^`]*talos-stacks etcd restore [^`]*?(-\d{8}T\d{6}Z[\w.]+)", error).groups()
-    (snapshot,) = cluster.run.folder.rglob(f"*{name}")
+    variable, snapshot = re.search(
+        r"run `(\S+) [^`]*talos-stacks etcd restore [^`]*?(\S+-\d{8}T\d{6}Z[\w.]+)", error
+    ).groups()
     assert variable.endswith(f"={CONTROL_PLANE}") and cluster.machines_with("configuration", since) == []
 
     since = len(cluster.journal())
     with cluster.confirming(CONTROL_PLANE):
-        cluster.cli("etcd", "restore", str(snapshot), "--yes")
+        cluster.cli("etcd", "restore", snapshot, "--yes")
     assert "the state has it as reset" in cluster.up(fails=True)
     cluster.cli("up", "--yes")
     assert cluster.machines_with("etcd-restored", since) == [CONTROL_PLANE] and not cluster.machines_with(

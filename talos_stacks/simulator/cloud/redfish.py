@@ -31,7 +31,9 @@ from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.pki import new_ca, server_context
 from talos_stacks.simulator.run import Run
 
-_HOST, _USERNAME = "127.0.0.1", "lab"
+_HOST = "127.0.0.1"
+_USERNAME = "emulated-operator"
+"""Pulumi masks this secret in all output, so it must not be a part of a name or a path."""
 _BCRYPT_ROUNDS = 4  # the minimum; the emulator checks the password for every request
 
 

@@ -104,7 +104,7 @@ def test_invalid_variable_value_is_rejected(lab: Lab, variable: str, value: str,
 def test_all_findings_are_reported_before_anything_starts(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     invalid = LOOPBACK.replace("role: worker", "role: servant").replace("interface: eth0", "interfaces: eth0")
     (lab.project / "Pulumi.trial.yaml").write_text(invalid)
-    result = lab.in_process("rehearse", "trial")
+    result = lab("rehearse", "trial")
     assert result.returncode == 1
     main(["check", "--project", str(lab.project), "--stack", "trial"])
     checked = capsys.readouterr()
@@ -131,7 +131,7 @@ def test_missing_real_plugins_are_reported(lab: Lab, tmp_path: Path) -> None:
     result = lab.in_process("start", "trial", LAB_PLUGINS="real", PATH=path, PULUMI_HOME=str(home))
     assert result.returncode == 1
     assert result.stderr.startswith(
-        f"LAB_PLUGINS=real: cannot find pulumi-resource-talos on PATH or in {home}/plugins; install it"
+        f"error: LAB_PLUGINS=real: cannot find pulumi-resource-talos on PATH or in {home}/plugins; install it"
     )
 
 
