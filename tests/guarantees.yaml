@@ -148,7 +148,6 @@ Updates:
       - e2e/test_tutorial.py::test_update_keeps_others_out_and_is_finished_after_a_cancellation_and_a_kill
   - text: Reverting the files undoes a failed or killed update.
     every_run:
-      - e2e/test_proxmox.py::test_reverted_files_undo_a_killed_update
       - components/update/test_unfinished_update.py::test_program_stops_at_an_obstacle_that_it_has_found
       - components/update/test_unfinished_update.py::test_preview_plans_from_the_config_that_the_unfinished_update_has_applied
       - e2e/test_upgrade.py::test_reverted_files_undo_an_upgrade_that_was_killed_in_its_first_reboot

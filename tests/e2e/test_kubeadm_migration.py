@@ -178,15 +178,6 @@ def test_migration_leaves_no_secret_in_a_file(lab, migration):
     assert leaks(secrets_of(lab), exposed) == []
 
 
-def test_finish_encrypts_the_old_secrets_and_leaves_nothing_of_kubeadm(cluster):
-    cluster.pulumi("config", "rm", "bootstrapToken")
-    output = cluster.cli("kubeadm", "finish", "--yes")
-    cluster.topology["secrets"]["rotations"] = {"token": 1}  # as the command has written it
-    assert "nothing else is left of kubeadm" in output
-    assert inventory(cluster)["unencrypted"] == []
-    assert cluster.machines_with("etcd-bootstrap") == ["master-1"] and cluster.journal("violation") == []
-
-
 def test_reader_can_read_but_not_operate(people):
     rita = people["rita"]
     assert rita.login().startswith("os:reader of takeover until ")

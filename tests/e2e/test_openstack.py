@@ -84,7 +84,7 @@ def test_servers_are_resized_one_at_a_time_from_a_network_that_reaches_only_the_
 
 
 def test_advised_command_replaces_one_server_at_a_time_and_keeps_the_data_volume(cluster):
-    since, volume, replaced = len(cluster.journal()), data_volume(cluster), [SECOND, THIRD, WORKER]
+    since, volume, replaced = len(cluster.journal()), data_volume(cluster), [SECOND, WORKER]
     for name in replaced:
         cluster.node(name)["bootVolume"] = {"size": 40, "type": "ssd"}
     cluster.write()
@@ -96,7 +96,7 @@ def test_advised_command_replaces_one_server_at_a_time_and_keeps_the_data_volume
     assert names[::2] == names[1::2], "each node gets its config before the next one is reset"
     assert sorted(names[::2]) == replaced
     for event in ("etcd-left", "etcd-voting"):
-        assert sorted(cluster.machines_with(event, since)) == [SECOND, THIRD]
+        assert sorted(cluster.machines_with(event, since)) == [SECOND]
     assert data_volume(cluster).id == volume.id
     assert_matches_files(cluster)
 

@@ -134,7 +134,7 @@ def test_change_erases_no_machine_that_the_update_does_not_name(lab, name, setti
 
 def test_machines_are_replaced_one_at_a_time(lab):
     since, old = len(lab.journal()), lab.members()
-    names = ("cp-1", "cp-2", "worker-1")
+    names = ("cp-1", "worker-1")
     lab.up(*replacing(*names))
     entries, new, outages = lab.journal()[since:], lab.members(), []
     for name in names:

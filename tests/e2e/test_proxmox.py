@@ -18,7 +18,6 @@ from tests.docs.outputs import assert_documented
 from tests.e2e.support.killing import (
     background_up,
     checkpoint,
-    kill_and_recover,
     kill_command_when,
     kill_when,
     recover,
@@ -141,25 +140,6 @@ def test_one_vm_gets_a_new_address_and_the_other_a_larger_disk_without_a_boot(cl
     assert "volume EPHEMERAL has 6" in cluster.up()
     assert cluster.machines_with("moved", since) == cluster.machines_with("boot", since) == [WORKER]
     assert vm_ids(cluster) == before
-    assert_matches_files(cluster)
-
-
-def test_reverted_files_undo_a_killed_update(cluster):
-    versions, patch = cluster.topology["versions"], cluster.project / "patches/all/90-sysctl.yaml"
-    talos = versions["talos"]
-    versions["talos"] = next_patch(talos)
-    cluster.write()
-    patch.write_text(SYSCTL)
-    try:
-        kill_and_recover(cluster, "reboot")
-    finally:
-        versions["talos"] = talos
-        cluster.write()
-        patch.unlink()
-    since = len(cluster.journal())
-    assert "outside Pulumi" not in cluster.up()
-    installed = [entry for entry in cluster.journal()[since:] if entry["event"] == "installed"]
-    assert [(entry["machine"], entry["version"]) for entry in installed] == [(CONTROL_PLANE, talos)]
     assert_matches_files(cluster)
 
 

@@ -67,6 +67,7 @@ def cluster(tmp_path_factory, history):
 def discover(cluster, history):
     disks = {name: cluster.node(name).pop("installDisk") for name in (CONTROL_PLANE, WORKER)}
     cluster.save()
+    assert (cluster.run.folder / "bmc/indicators.sqlite").exists(), "two first requests would race to create it"
     history.discovery = cluster.cli("discover", "--boot", "--write")
     for name, disk in disks.items():
         cluster.node(name)["installDisk"] = disk
@@ -100,7 +101,7 @@ def bmc_actions(cluster, name, since=0):
 def assert_matches_files(cluster):
     status = json.loads(cluster.cli_result("status", "--output", "json").stdout)
     assert (status["todo"], status["findings"]) == ([], [])
-    assert cluster.journal("violation") == cluster.journal("defect") == []
+    assert cluster.journal("violation") == [] and [entry["what"] for entry in cluster.journal("defect")] == []
 
 
 def request_rotation(cluster, *kinds):

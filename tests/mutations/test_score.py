@@ -75,7 +75,9 @@ def last_line_of(script, tests, folder):
     (folder / "test_a.py").write_text(tests)
     (folder / "pytest.ini").touch()
     variables = os.environ | {"PYTHONPATH": str(ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
-    return subprocess.check_output([sys.executable, "-c", script], cwd=folder, env=variables, text=True).splitlines()[-1]
+    return subprocess.check_output([sys.executable, "-c", script], cwd=folder, env=variables, text=True).splitlines()[
+        -1
+    ]
 
 
 def test_only_a_test_that_fails_because_of_the_mutant_catches_it(tmp_path):

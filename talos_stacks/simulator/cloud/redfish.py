@@ -111,6 +111,8 @@ def serve(run: Run, simulation: Simulation) -> dict[str, str]:
     loop, password = asyncio.get_running_loop(), f"lab-{secrets.token_hex(16)}"
     _configure(run, password)
     type(app).systems = Systems(simulation)  # no setting selects a driver from another package
+    # Each driver creates its database on first use, which fails as "locked" if two requests get there at once.
+    _ = app.indicators, app.vmedia, app.volumes
 
     def answer(request: WSGIEnvironment, respond: StartResponse) -> Iterable[bytes]:
         record = partial(simulation.journal.record, JournalEvent.BMC_REQUEST)

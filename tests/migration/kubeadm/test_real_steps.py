@@ -109,6 +109,7 @@ class ApiServer(ExitStack):
         wait_for(self.client, "/readyz")
 
 
+@pytest.mark.search
 @pytest.mark.timeout(600)
 def test_encryption_steps_keep_everything_readable_on_two_api_servers(tmp_path: Path) -> None:
     programs = ensure_programs(Contract(1, 34), print)

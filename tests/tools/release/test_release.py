@@ -193,7 +193,7 @@ def test_wheel_installs_with_uv(tmp_path: Path) -> None:
     assert "no findings" in run(program, "check", "--project", "mine", "--without-secrets")
 
 
-@pytest.mark.needs("wheels")
+@pytest.mark.search
 def test_bundle_installs_and_previews_in_a_lab_offline(tmp_path: Path) -> None:
     wheels = tmp_path / "wheels"
     shutil.copytree(WHEELS, wheels, ignore=shutil.ignore_patterns("talos_stacks*"))
