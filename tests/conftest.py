@@ -69,7 +69,7 @@ def pytest_configure(config: pytest.Config) -> None:
     allow_loopback_only()
     os.environ["TALOS_STACKS_DOWNLOADS"] = "off"  # for child processes too; tests of downloads name a local server
     # Trade memory for time: collect garbage less often, here and in every Go program that a test starts.
-    gc.set_threshold(50_000)
+    gc.set_threshold(500_000)
     os.environ.setdefault("GOGC", "300")
     # As in the Makefile: without cached bytecode, each of the many processes of a stack compiles every module again.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

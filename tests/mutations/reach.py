@@ -108,6 +108,9 @@ class _Recorder:
             self._missing[item.path].add(item)
         self._lines = _Lines()
 
+    def pytest_unconfigure(self):
+        monitoring.free_tool_id(_TOOL)  # or the callbacks would run while Python takes this module apart
+
     @pytest.hookimpl(wrapper=True)
     def pytest_fixture_setup(self, fixturedef):
         """Count what a shared fixture reaches for each test that uses it, not only for the first."""
