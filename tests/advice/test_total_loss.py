@@ -18,14 +18,18 @@ from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core import tokens
 from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.core.internal_variables import CHECK_DELETION
+from talos_stacks.lifecycle.health.conditions import in_maintenance
 from talos_stacks.lifecycle.node_removal.spec import MACHINE_URN
-from talos_stacks.lifecycle.snapshots.total_loss import find_missing_machines
+from talos_stacks.lifecycle.snapshots.storage import SnapshotStorage
+from talos_stacks.lifecycle.snapshots.total_loss import TotalLoss, find_missing_machines, find_total_loss
 from talos_stacks.state import StateIndex
+from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import load
 from tests.cli.etcd_restore.project import SNAPSHOT, enter_project
 from tests.docs.outputs import assert_documented
 from tests.e2e.support.small import small_cluster
 from tests.state.entries import membership, resource
+from tests.topology.stacks import valid
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("default_snapshots")]
 
@@ -251,3 +255,32 @@ def test_missing_snapshot_is_told_from_a_location_that_cannot_be_listed(project,
 def test_runbook_shows_the_finding(project, memory):
     lose(memory, wipe, wipe, wipe)
     assert_documented("etcd-total-loss", project.command("etcd", "status")[1])
+
+
+def test_node_whose_machine_exists_is_not_lost_because_it_has_just_gone_silent(project, memory, monkeypatch):
+    async def power_off_and_ask(*arguments):
+        memory["cp2"].power_off()
+        return await in_maintenance(*arguments)
+
+    lose(memory, wipe, empty, empty)
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.total_loss.in_maintenance", power_off_and_ask)
+    message = update(project)
+    assert PROBLEM in message and "--lost" not in message
+
+
+def test_state_without_a_control_plane_node_has_lost_nothing(project, memory):
+    state = DeployedState(kubeconfig=project.state.kubeconfig)
+    assert asyncio.run(find_total_loss(state, topology(project), memory.credentials)) is None
+
+
+def test_kubeadm_machines_may_have_the_data_during_a_migration(project, memory):
+    lose(memory, wipe, wipe, wipe)
+    assert asyncio.run(find_total_loss(project.state, load(valid("kubeadm")), memory.credentials)) is None
+
+
+def test_snapshot_in_a_bucket_is_named_by_its_url(memory, tmp_path, monkeypatch):
+    name = Path(NEWEST).name
+    monkeypatch.setattr(SnapshotStorage, "names", lambda storage: [] if storage.is_default else [name])
+    stack = load(small_cluster("bare-metal") | {"name": "memory", "backup": {"to": "s3://bucket/etcd/"}})
+    message = TotalLoss(memory.control_planes, (), ()).describe(stack, tmp_path)
+    assert f"run `talos-stacks etcd restore s3://bucket/etcd/{name}`" in message

@@ -66,3 +66,17 @@ async def test_terminating_pod_does_not_count(poll):
 
 async def test_static_pods_and_kube_vip_for_services_do_not_block(poll):
     assert await poll(kube_vip_pod("master-1", owner="Node"), kube_vip_pod("master-1", feature="svc_enable")) is None
+
+
+@pytest.mark.parametrize("status", [{}, {"status": {"phase": "Pending"}}])
+async def test_pod_that_has_not_started_does_not_count(poll, status):
+    pod = kube_vip_pod("cp-1")
+    del pod["status"]
+    for _ in range(2):
+        assert await poll(pod | status)
+
+
+async def test_pod_without_an_owner_does_not_block(poll):
+    pod = kube_vip_pod("master-1")
+    del pod["metadata"]["ownerReferences"]
+    assert await poll(pod) is None

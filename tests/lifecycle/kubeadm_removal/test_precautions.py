@@ -233,3 +233,15 @@ async def test_refresh_records_a_removed_machine_only_if_kubernetes_answers(migr
     assert await migration.refresh("old1", successor="cp1") == {BACK: None}
     memory.fail("* nodes*", HttpError(403))
     assert await migration.refresh("old1", successor="cp1") == {}
+
+
+async def test_node_that_reports_no_system_is_not_taken_for_the_successor(migration, memory):
+    memory.kubernetes.nodes["old-worker"]["status"]["nodeInfo"]["osImage"] = ""
+    await migration.remove("old-worker")
+    assert migration.changes == WORKER_REMOVED
+
+
+async def test_running_machine_without_a_node_is_powered_off_before_it_leaves_etcd(migration, memory):
+    del memory.kubernetes.nodes["old1"]
+    await migration.remove("old1", successor="cp1")
+    assert migration.changes == ["power off old1", "EtcdRemoveMemberByID cp1"]

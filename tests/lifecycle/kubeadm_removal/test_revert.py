@@ -13,6 +13,7 @@ from talos_stacks.core.progress import EventKind
 from talos_stacks.lifecycle.kubeadm_removal.machine import REMOVAL, has_unfinished_removal
 from talos_stacks.lifecycle.kubeadm_removal.revert import RemovalRevert
 from talos_stacks.lifecycle.node.annotations import CORDON
+from talos_stacks.lifecycle.workload.record import RecoveryRecord
 from talos_stacks.topology import load
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, cloud, empty_pool, pool_addresses, server_resources
 from tests.lifecycle.kubeadm_removal.migration import Migration
@@ -242,3 +243,11 @@ async def test_stale_member_of_another_machine_is_ignored(migration, memory):
     memory.etcd.add("stale", memory["cp1"].address)
     memory.kubernetes.cordon("old1", CORDON)
     assert await revert(migration, "old1") == ""
+
+
+async def test_only_the_record_of_the_successor_that_was_reset_is_removed(migration, memory):
+    for name, successor in (("old1", "cp1"), ("old-worker", "w1")):
+        record = RecoveryRecord(name, name, memory[successor].ref, frozenset(), (), deletes_node=True)
+        memory.kubernetes.workload_records[name] = record.text
+    await RemovalRevert(load(migration.settings()), memory.credentials, memory.report).forget_workloads("w1")
+    assert (list(memory.kubernetes.workload_records), memory.warnings) == (["old1"], [])

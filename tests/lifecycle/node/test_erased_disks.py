@@ -1,11 +1,16 @@
 """Longhorn does not use an erased disk again, and the commands say how to add it."""
 
+from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
+from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.workload.copy_record import CONFIG_MAP
 from talos_stacks.lifecycle.workload.longhorn import REPAIR_SECONDS, ErasedDiskWatch, LonghornDisks
+from talos_stacks.lifecycle.workload.presets import LONGHORN
 from talos_stacks.lifecycle.workload.spec import Check, HealthChecks
 from tests.clients.kubernetes.server import Api
 from tests.lifecycle.node.longhorn_commands import patches_in
@@ -75,3 +80,35 @@ async def test_wait_for_a_degraded_volume_prints_the_commands(memory):
             await outage.node.wait_for_workload()
     assert len(patches_in("\n".join(memory.warnings))) == 3
     assert memory.changes == []
+
+
+@pytest.mark.parametrize("condition", [{"status": "True"}, {"type": "Schedulable"}])
+def test_only_an_unmet_ready_condition_reports_an_erasure(condition):
+    node = longhorn_node("a", "DiskFilesystemChanged", MISMATCH)
+    node["status"]["diskStatus"]["data"]["conditions"][0] |= condition
+    assert LonghornDisks([node]).erased == []
+
+
+@pytest.mark.parametrize(
+    ("node", "robustness", "spec", "is_stuck"),
+    [
+        (ERASED, "degraded", {}, True),
+        (ERASED, "healthy", {"numberOfReplicas": 3}, False),
+        (longhorn_node("a"), "degraded", {"numberOfReplicas": 3}, False),
+    ],
+)
+async def test_only_a_degraded_volume_needs_the_erased_disk(node, robustness, spec, is_stuck):
+    volume = {"metadata": {"name": "pvc"}, "spec": spec, "status": {"robustness": robustness}}
+    watch = ErasedDiskWatch([Check(api_version=LONGHORN)], lambda _: None)
+    async with Api(others={"nodes": [node], "volumes": [volume]}).client() as client:
+        assert (await watch.explain(client, DEGRADED) != DEGRADED) is is_stuck
+
+
+@pytest.mark.parametrize(
+    ("preset", "unmet", "requests"),
+    [("longhorn", DEGRADED, 1), ("rook-ceph", DEGRADED, 0), ("longhorn", replace(DEGRADED, final=True), 0)],
+)
+async def test_result_of_the_poll_stays_if_longhorn_cannot_explain_it(preset, unmet, requests):
+    client = Mock(spec=["get"], get=AsyncMock(side_effect=KubernetesError("cp1", 500, "timeout")))
+    assert await ErasedDiskWatch([Check(preset)], pytest.fail).explain(client, unmet) is unmet
+    assert client.get.await_count == requests

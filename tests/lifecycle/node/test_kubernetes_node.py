@@ -8,6 +8,7 @@ import pytest
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
 from tests.clients.kubernetes.server import node
 from tests.lifecycle.node.outages import outage_of
 from tests.memory_cluster.errors import HttpError, LostConnectionError
@@ -103,3 +104,17 @@ async def test_wait_for_an_api_server_names_each_that_is_not_ready(memory):
         with pytest.raises(NotReady, match=r"cp1.*cp2.*cp3"):
             await outage.node.delete()
     assert memory.changes == []
+
+
+async def test_readiness_of_a_node_is_unknown_without_kubernetes(memory):
+    memory.fail("get nodes/w1", HttpError(403))
+    assert isinstance(await has_ready_node(memory["w1"].ref, memory.control_planes, memory.credentials), Unknown)
+
+
+async def test_node_that_is_deleted_during_a_tolerated_drain_needs_no_wait_for_load_balancers(memory):
+    memory.kubernetes.nodes["w1"]["spec"]["providerID"] = "openstack:///1"
+    memory.kubernetes.protected.add("app-w1")
+    memory.before("evict", lambda: memory.kubernetes.nodes.pop("w1"))
+    async with outage_of(memory, "w1", drain_timeout=1, go_on_undrained=True, load_balancer_delay=30) as outage:
+        await outage.node.drain()
+    assert memory.changes == ["cordon w1"] and memory.clock.now < 30

@@ -109,3 +109,11 @@ async def test_nothing_is_removed_without_kubernetes(memory):
     memory.kubernetes.cordon("w1", CORDON)
     memory.fail("list nodes", HttpError(403))
     assert not await clean_up(memory)
+
+
+async def test_kubeadm_machine_at_the_address_of_its_successor_stays_cordoned(memory):
+    memory["w1"].has_talos = False
+    memory.kubernetes.register(memory["w1"])
+    memory.kubernetes.cordon("w1", CORDON)
+    assert await clean_up(memory)
+    assert memory.changes == []

@@ -105,3 +105,15 @@ async def test_copy_on_a_node_whose_failure_longhorn_has_not_noticed_does_not_co
 async def test_node_without_replicas_needs_only_one_request():
     client = Mock(spec=["get"], get=AsyncMock(side_effect=[{"items": [replica("b")]}]))
     assert await find_last_replicas(client, ["a"]) == []
+
+
+@pytest.mark.parametrize(("failed_at", "is_last"), [("", False), (THEN, True)])
+async def test_copy_that_the_erasure_keeps_counts_although_its_node_is_down(failed_at, is_last):
+    kept = replica("a", diskPath="/var/mnt/data/longhorn", failedAt=failed_at)
+    objects = {
+        "replicas": [replica("a", diskPath="/var/lib/longhorn"), kept],
+        "nodes": [longhorn_node("a", is_ready=False)],
+        "volumes": [{"metadata": {"name": "v"}}],
+    }
+    async with Api(nodes=NODES, others=objects).client() as client:
+        assert await find_last_replicas(client, ["a"], ["/var/mnt/data"]) == ["v"] * is_last

@@ -3,6 +3,7 @@
 import asyncio
 import time
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -196,3 +197,32 @@ async def test_marker_that_cannot_be_read_is_a_warning(memory):
         assert await outage.read_marked_node() is None
     (warning,) = memory.warnings
     assert "an interrupted command starts over" in warning
+
+
+@pytest.mark.parametrize("later", [LostConnectionError(), NotSentError()])
+async def test_shutdown_whose_response_was_lost_may_have_been_requested(memory, later):
+    memory.fail("Shutdown", later, skip=1)
+    memory.fail("Shutdown", LostConnectionError(), times=1)
+    with pytest.raises(NotReady, match="Talos was told to shut down and may be off"):
+        await shut_down(memory)
+
+
+@pytest.mark.parametrize("is_running", [None, AsyncMock(return_value=True), AsyncMock(return_value=None)])
+async def test_machine_behind_failed_endpoints_is_not_changed_while_it_may_run(memory, is_running):
+    memory.fail("Version w1", NO_ENDPOINT)
+    memory.kubernetes.set_ready("w1", False)
+    task = memory.task(Outage, "w1")
+    with pytest.raises(NotReady, match="no endpoint responds"):
+        await prepare_power_off(task, memory.credentials, memory.report, shut_down=True, is_running=is_running)
+    assert (memory.changes, memory.warnings) == ([], [])
+
+
+@pytest.mark.parametrize("evidence", ["off", "no Node", "Node not ready"])
+async def test_silent_machine_that_runs_no_pods_is_changed_without_a_drain(memory, evidence):
+    memory.fail("Version w1", NO_ENDPOINT if evidence == "off" else LostConnectionError())
+    memory.kubernetes.set_ready("w1", evidence == "off")
+    if evidence == "no Node":
+        del memory.kubernetes.nodes["w1"]
+    await shut_down(memory, AsyncMock(return_value=evidence != "off"))
+    (warning,) = memory.warnings
+    assert "changed without a drain" in warning and memory.changes == []

@@ -160,3 +160,14 @@ def test_disk_without_an_identifier_has_only_its_device_name():
     assert make_plan("w1", ["/dev/sdc"], wiped, left_by(plan)).stable_names == ["/dev/sdc"]
     with pytest.raises(OperationError, match="/virtual"):
         make_plan("w1", ["/virtual"], wiped, left_by(plan))
+
+
+@pytest.mark.parametrize("entry", [{"name": "/dev/sdb"}, "/dev/sdb"])
+def test_damaged_record_of_an_earlier_wipe_is_ignored(entry):
+    plan = make_plan("w1", ["A"], FIRST, command_annotation(None, [entry]))
+    assert plan.locate(FIRST) == ("/dev/sdb",) and plan.record(is_finished=True) == []
+
+
+def test_node_without_a_data_disk_has_nothing_to_wipe():
+    with pytest.raises(OperationError, match=r"not a writable data disk: /dev/sdb; it has none$"):
+        make_plan("w1", ["/dev/sdb"], boot("1"), {})

@@ -11,7 +11,7 @@ from tests.lifecycle.snapshots.files import cluster_snapshot
 DATABASE = cluster_snapshot([])[:-32]
 
 
-async def test_copy_that_lacks_one_byte_is_not_stored(memory, monkeypatch, tmp_path):
+async def test_copy_that_lacks_any_byte_is_not_stored(memory, monkeypatch, tmp_path):
     async def copy(database):
         async def download(*_):
             yield database
@@ -21,8 +21,9 @@ async def test_copy_that_lacks_one_byte_is_not_stored(memory, monkeypatch, tmp_p
         arguments = (memory.control_planes[0], memory.credentials, SnapshotStorage(".", tmp_path), recipients)
         await copy_database(*arguments, wait_options=memory.wait_options(), name="copy")
 
-    with pytest.raises(SnapshotError, match="truncated"):
-        await copy(DATABASE[:-1])
+    for size in (40, len(DATABASE) - 1):  # The first ends within the header.
+        with pytest.raises(SnapshotError, match=f"truncated after {size} bytes"):
+            await copy(DATABASE[:size])
     assert list(tmp_path.iterdir()) == []
     await copy(DATABASE)
     assert len(list(tmp_path.iterdir())) == 1

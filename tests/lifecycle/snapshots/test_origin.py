@@ -95,3 +95,9 @@ def test_record_at_the_start_of_a_large_database_is_found_in_constant_memory():
     finally:
         tracemalloc.stop()
     assert scanner.finish() == fingerprints(certificate.encode())
+
+
+def test_partly_overwritten_certificate_does_not_hide_the_next():
+    certificate = generate_secrets("v1.6").k8s.crt.encode()
+    damaged = b"-----BEGIN CERTIFICATE-----\nMIIBi\n-----END CERTIFICATE-----\n"
+    assert fingerprints(damaged + certificate) == fingerprints(certificate) != frozenset()

@@ -5,16 +5,19 @@ from dataclasses import replace
 
 import pytest
 
+from talos_stacks.core.internal_variables import REHEARSAL_FOLDER
 from talos_stacks.lifecycle.health.etcd import DATA
 from talos_stacks.lifecycle.snapshots import settings
-from talos_stacks.lifecycle.snapshots.create import newest_snapshot_time
+from talos_stacks.lifecycle.snapshots.create import newest_data_first, newest_snapshot_time
 from talos_stacks.lifecycle.snapshots.encryption import SnapshotFile
 from talos_stacks.lifecycle.snapshots.precaution import Precaution, expired_snapshots
 from talos_stacks.lifecycle.snapshots.settings import OwnKeys, SnapshotTarget
+from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.topology import TopologyError, load
 from tests.e2e.support.small import small_cluster
 from tests.lifecycle.snapshots.files import cluster_snapshot
+from tests.memory_cluster.errors import LostConnectionError
 
 OWN = OwnKeys(generate_secrets("v1.6").etcd)
 
@@ -98,3 +101,46 @@ def test_only_false_opts_out(value):
     with pytest.raises(TopologyError, match=r"^backup: ") as raised:
         topology_of(backup=value)
     assert len(raised.value.findings) == 1
+
+
+async def test_no_copy_is_attempted_without_a_connection(precaution, memory):
+    memory.fail("*", LostConnectionError())
+    assert not await precaution.take()
+    (warning,) = memory.warnings
+    assert "continues without an etcd snapshot" in warning and not memory.requests("Read")
+
+
+@pytest.mark.parametrize(("is_reachable", "fix"), [(True, "repair etcd"), (False, "restore the connection")])
+async def test_step_that_needs_etcd_stops_without_a_voter(precaution, memory, is_reachable, fix):
+    for node in memory.control_planes:
+        memory[node.name].stop_etcd()
+        memory[node.name].is_reachable = is_reachable
+    with pytest.raises(SnapshotError, match=f"needs an etcd snapshot first; {fix}"):
+        await replace(precaution, needs_etcd=True).take()
+
+
+async def test_member_that_has_applied_the_most_is_copied_first(memory):
+    applied = {"cp2": 0, "cp3": 7}
+    memory.add("old", "controlplane", has_talos=False)
+    memory["cp1"].power_off()
+    memory.handlers["EtcdStatus"] = lambda machine, _: {"member_status": {"raft_applied_index": applied[machine.name]}}
+    ordered = await newest_data_first(memory.control_planes, memory.credentials, memory.wait_options())
+    assert [node.name for node in ordered] == ["cp3", "cp2", "cp1"]
+
+
+@pytest.mark.parametrize(
+    ("backup", "rehearsal", "to", "is_default"),
+    [
+        ({"recipients": [OWN.recipients[0]]}, "", "backups/prod", True),
+        ({"to": "s3://bucket/prod"}, "", "s3://bucket/prod", False),
+        ({"to": "s3://bucket/prod"}, "lab", "lab", False),
+    ],
+    ids=["only recipients", "bucket", "rehearsal"],
+)
+@pytest.mark.usefixtures("default_snapshots")
+def test_only_a_real_run_stores_snapshots_in_the_configured_place(
+    tmp_path, monkeypatch, backup, rehearsal, to, is_default
+):
+    monkeypatch.setenv(REHEARSAL_FOLDER, rehearsal)
+    storage = settings.storage_for(topology_of(backup=backup), tmp_path)
+    assert (storage.to, storage.is_default) == (to, is_default)

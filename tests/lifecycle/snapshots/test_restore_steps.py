@@ -179,3 +179,31 @@ async def test_etcd_does_not_start_from_a_file_that_is_damaged_after_its_check(m
             memory["cp1"].ref, source, memory.credentials, wait_options=memory.wait_options()
         )
     assert memory.changes == []
+
+
+async def test_node_whose_state_is_unknown_after_its_reset_does_not_count_as_erased(memory):
+    memory["cp1"].aborted_resets = 1
+    memory.after("Reset", lambda: memory.fail("ServiceList", RpcError(Code.INTERNAL)))
+    memory.clock.later(2, memory.clear_hooks)
+    await wipe(memory)
+    assert (memory.changes, memory["cp1"].member) == (["Reset cp1"] * 2, None)
+
+
+async def test_nothing_is_uploaded_until_the_node_reports_the_state_of_its_etcd(memory):
+    memory.fail("ServiceList", RpcError(Code.INTERNAL))
+    with pytest.raises(NotReady):
+        await bootstrap(memory)
+    assert memory.changes == []
+
+
+@pytest.mark.parametrize("has_quorum", [True, False])
+async def test_member_tells_whether_it_has_a_leader(memory, has_quorum):
+    memory["cp1"].is_partitioned = not has_quorum
+    options = memory.wait_options(timeout=60)
+    assert await restore.has_leader(memory["cp1"].ref, memory.credentials, wait_options=options) is has_quorum
+
+
+async def test_silent_member_may_have_a_leader(memory):
+    memory["cp1"].is_reachable = False
+    with pytest.raises(NotReady, match="--lost cp1"):
+        await restore.has_leader(memory["cp1"].ref, memory.credentials, wait_options=memory.wait_options())

@@ -11,6 +11,7 @@ from talos_stacks.clients.talos import Client, Code
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.progress import EventKind
+from talos_stacks.lifecycle.health.polling import NODE_PROBE
 from talos_stacks.lifecycle.node.annotations import CORDON, Phase
 from talos_stacks.lifecycle.node.spec import PriorState
 from talos_stacks.lifecycle.talos_upgrade.run import upgrade_node
@@ -360,3 +361,26 @@ async def test_hanging_pull_quotes_the_kernel_log(memory):
     memory["w1"].kernel_log.append(f'[talos] retrying error: failed to pull image "{IMAGE}": 401 Unauthorized')
     message = await refusal(memory, "upgrade", "w1")
     assert "401 Unauthorized" in message and "RegistryAuthConfig" in message
+
+
+@pytest.mark.parametrize("adopt", [True, False])
+async def test_silent_node_is_not_taken_for_one_in_maintenance_mode(memory, adopt):
+    memory["w1"].is_reachable = False
+    with pytest.raises(OperationError, match="for the Talos API to respond"):
+        await upgrade(memory, adopt=adopt)
+
+
+@pytest.mark.parametrize(("adopt", "version"), [(True, NEW_VERSION), (True, VERSION), (False, NEW_VERSION)])
+async def test_only_the_adoption_of_a_node_on_its_target_needs_no_kubernetes(memory, adopt, version):
+    memory["w1"].version = version
+    memory.fail("readyz", LostConnectionError())
+    task = memory.task(TalosInstallation, "w1", **TARGET, timeout=6)
+    upgrading = upgrade_node(task, memory.credentials, memory.report, adopt=adopt)
+    if adopt and version == NEW_VERSION:
+        assert await upgrading == {}
+        assert memory.clock.now <= NODE_PROBE.timeout
+    else:
+        with pytest.raises(OperationError, match="a ready Kubernetes API server"):
+            await upgrading
+        assert memory.clock.now > NODE_PROBE.timeout
+    assert (memory.changes, memory.requests("Pull")) == ([], [])

@@ -1,15 +1,18 @@
 """The workloads of a node that is erased have to come back elsewhere, or on its successor."""
 
 import asyncio
+import contextlib
 
 import pytest
 
+from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.kubeadm_removal.run import remove_kubeadm_machine
 from talos_stacks.lifecycle.kubeadm_removal.spec import KubeadmRemoval
-from tests.lifecycle.node.outages import raise_alarm, refusal, run
+from tests.lifecycle.node.outages import outage_of, raise_alarm, refusal, run
 from tests.lifecycle.workload.workloads import REBOOT, add_shop, damage, join_again, new_gate
+from tests.memory_cluster.errors import HttpError
 
 RETIRING = {"retiring": ("w1", "w2")}
 
@@ -196,3 +199,41 @@ async def test_successor_of_a_kubeadm_node_needs_its_daemon_sets(memory, works):
     else:
         with pytest.raises(OperationError, match="DaemonSet default/agent to have a ready pod on w1"):
             await remove_kubeadm_machine(removal, memory.credentials, memory.report)
+
+
+async def test_replacement_with_the_same_name_needs_the_pod_that_is_tied_to_that_name(memory):
+    memory.workloads.add("gateway", replicas=1, nodeSelector={"kubernetes.io/hostname": "w1"})
+    await run(memory, "removal", "w1")
+    memory.workloads.broken["w1"] = "no network"
+    join_again(memory, "w1")
+    assert "Deployment default/gateway" in await refusal(memory, "removal", "w2")
+
+
+async def test_successor_with_another_name_needs_no_pod_that_is_tied_to_the_old_name(memory):
+    old = memory.add("old1", "worker", has_talos=False)
+    memory.workloads.add("gateway", replicas=1, nodeSelector={"kubernetes.io/hostname": "old1"})
+    memory.after("cordon old1", lambda: memory.clock.later(1, old.power_off))
+    removal = memory.task(KubeadmRemoval, "old1", successor=memory["w1"].ref)
+    await remove_kubeadm_machine(removal, memory.credentials, memory.report)
+    assert records(memory) == [] and "old1" not in memory.kubernetes.nodes
+
+
+async def test_end_of_an_update_waits_for_the_workloads_of_a_retired_node(memory):
+    add_shop(memory)
+    await refusal(memory, "removal", "w1", **RETIRING)
+    with pytest.raises(NotReady, match="scale the workload down"):
+        await new_gate(memory).finish(members=memory.machines.keys() - {"w1"})
+
+
+@pytest.mark.parametrize("is_alarm", [True, False])
+async def test_only_an_alarm_excuses_a_record_that_cannot_be_handed_over(memory, is_alarm):
+    add_shop(memory)
+    await damage(memory)
+    if is_alarm:
+        raise_alarm(memory)
+    else:
+        memory.fail("patch configmaps/*", HttpError(403))
+    async with outage_of(memory, "w1") as outage:
+        with contextlib.nullcontext() if is_alarm else pytest.raises(KubernetesError):
+            await outage.node.hand_over_workloads(None)
+    assert records(memory) == ["w1"]

@@ -436,3 +436,20 @@ def test_provider_input_has_the_check_only_if_the_stack_sets_it():
     assert "workloads" not in HealthChecks().text
     checks = HealthChecks(workloads=WorkloadCheck(excluded_namespaces=("ci",), timeout=5))
     assert HealthChecks.parse(checks.text) == checks
+
+
+async def test_machine_without_a_node_has_no_workloads_but_waits_for_those_of_others(memory):
+    add_shop(memory)
+    await damage(memory)
+    del memory.kubernetes.nodes["cp3"]
+    gate, machine = new_gate(memory), memory["cp3"].ref
+    assert await gate.must_wait(machine, REBOOT)
+    await gate.record(machine, REBOOT)
+    assert not gate.is_required(machine)
+
+
+async def test_repair_continues_with_a_warning_if_its_workloads_cannot_be_noted(memory):
+    memory.fail("list pods", HttpError(403, "pods is forbidden"))
+    await new_gate(memory).record(memory["w1"].ref, Change(is_repair=True))
+    (warning,) = memory.warnings
+    assert "skipping the workload check" in warning and "pods is forbidden" in warning
