@@ -6,7 +6,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes.config_maps import SAVED_LABELS
 from talos_stacks.migration.kubeadm.leftovers import TOKENS, Leftovers
-from tests.migration.kubeadm.leftovers import NEW, NOW, OLD, RENEWAL, Lists, lists, named, node, token
+from tests.migration.kubeadm.leftovers import BINDINGS, NEW, NOW, OLD, RENEWAL, Lists, lists, named, node, token
 
 
 def removable(api_lists: Lists, *, admits_old: bool = True) -> list[str]:
@@ -78,3 +78,23 @@ def test_node_is_leftover_once_its_machine_is_gone(
     api_lists = lists(nodes=[machine])
     assert bool(Leftovers(api_lists, NOW, "ownown", has_kubeadm_ca=True).machines) is is_running
     assert ("Node old-1" in removable(api_lists)) is is_leftover
+
+
+def test_admin_conf_is_invalid_without_its_ca_or_its_binding() -> None:
+    assert not Leftovers(lists(), NOW, "ownown", has_kubeadm_ca=False).is_admin_conf_valid
+    unbound = lists() | {BINDINGS: [named("unrelated")]}
+    assert not Leftovers(unbound, NOW, "ownown", has_kubeadm_ca=True).is_admin_conf_valid
+
+
+@pytest.mark.parametrize(("groups", "is_needed"), [([NEW], False), ([OLD], True), ([], True)])
+def test_new_token_is_needed_if_the_stack_has_none_or_that_of_kubeadm(groups: list[str], is_needed: bool) -> None:
+    api_lists = lists() | {TOKENS: [token("others", NEW), *(token("ownown", group) for group in groups)]}
+    assert Leftovers(api_lists, NOW, "ownown", has_kubeadm_ca=True).needs_token is is_needed
+    assert "Secret kube-system/bootstrap-token-ownown" not in removable(api_lists)
+
+
+def test_only_more_than_an_hour_without_the_ready_condition_means_that_a_machine_is_gone() -> None:
+    running = node("old-1")
+    running["status"]["conditions"].insert(0, node("", ready="Unknown")["status"]["conditions"][0] | {"type": "Other"})
+    api_lists = lists(nodes=[running, node("old-2", ready="Unknown", hours=1)])
+    assert Leftovers(api_lists, NOW, "ownown", has_kubeadm_ca=True).machines == ["old-1", "old-2"]

@@ -10,8 +10,12 @@ import pytest
 
 from talos_stacks.findings import FindingsError, Severity, format_path
 from talos_stacks.machineconfig import make_plan
+from talos_stacks.machineconfig.checks.waivers import TOKEN_ISSUER
 from talos_stacks.migration.kubeadm.objects import read_texts
 from talos_stacks.migration.kubeadm.preflight import MigrationTarget, preflight, repeated_findings
+from talos_stacks.migration.kubeadm.preflight.talos_configs import shared_settings
+from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
+from talos_stacks.topology import load
 from tests.checkout import ROOT
 from tests.migration.kubeadm.clusters import arguments, configuration
 from tests.topology.stacks import valid
@@ -152,3 +156,33 @@ def test_version_that_nodes_have_joined_with_is_not_advised_to_change(patches):
 def test_invalid_configuration_is_rejected(patches, changes, message):
     with pytest.raises(FindingsError, match=message):
         preflight(cluster(**changes), target(patches), {})
+
+
+def test_encryption_passes_if_the_cluster_has_keys_too_or_the_stack_has_those_of_another(patches):
+    plan, flag = target(patches, encryption=None), arguments(encryption_provider_config="/etc/keys.yaml")
+    assert blockers(plan, "encryption", apiServer__extraArgs=flag) == []
+    waivers = [{"check": "encryption-keys", "reason": "converted"}]
+    rehearsal = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(waivers=waivers)))
+    assert blockers(replace(plan, topology=rehearsal), "encryption") == []
+
+
+def test_oidc_must_be_in_the_stack_but_does_not_excuse_other_flags(patches):
+    plan, flags = target(patches), arguments(oidc_issuer_url="https://sso.example.net", oidc_client_id="k8s", v="2")
+    found = blockers(plan, "arguments", apiServer__extraArgs=flags)
+    assert [finding.subject for finding in found] == ["apiServer.v", "apiServer.oidc-issuer-url"]
+    oidc = {"issuer": "https://sso.example.net", "clientId": "k8s"}
+    with_oidc = load(valid("kubeadm") | {"apiServer": {"oidc": oidc}})
+    found = blockers(replace(plan, topology=with_oidc), "arguments", apiServer__extraArgs=flags)
+    assert [finding.subject for finding in found] == ["apiServer.v"]
+
+
+def test_only_the_settings_that_agree_with_the_cluster_are_shared(patches):
+    config = target(patches).configs["cp-1"]
+
+    def shared(**changes):
+        return list(shared_settings(SourceCluster(cluster(**changes)), config))
+
+    assert shared() == ["podSubnets", "serviceSubnets", "dnsDomain"]
+    assert shared(networking__podSubnet="10.9.0.0/16", networking__dnsDomain=None) == ["serviceSubnets"]
+    issuer = arguments(service_account_issuer="https://lb.example.net:6443", api_audiences="")
+    assert shared(apiServer__extraArgs=issuer)[0] == TOKEN_ISSUER

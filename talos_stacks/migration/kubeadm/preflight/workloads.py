@@ -84,7 +84,8 @@ def _sets_anonymous_auth(cluster: PreflightCluster) -> bool:
 def _probes_anonymously(container: Mapping[str, Any]) -> bool:
     for name in _PROBES:
         http_get = (container.get(name) or {}).get("httpGet") or {}
-        if str(http_get.get("port")) == str(KUBERNETES_API_PORT) and not http_get.get("httpHeaders"):
+        has_credentials = _CREDENTIALS.search(str(http_get.get("httpHeaders")))
+        if str(http_get.get("port")) == str(KUBERNETES_API_PORT) and not has_credentials:
             return True
     words = [str(word) for key in ("command", "args") for word in container.get(key) or ()]
     words += [str(variable.get("value", "")) for variable in container.get("env") or ()]
