@@ -129,7 +129,7 @@ def endpoint_url(existing: SourceCluster) -> str:
 def _split_endpoint(existing: SourceCluster) -> tuple[str, str]:
     text = existing.configuration.endpoint
     host, colon, port = text.rpartition(":")
-    if not colon or (port and not port.isdecimal()) or (text.count(":") > 1 and not host.endswith("]")):
+    if not colon or (text.count(":") > 1 and not host.endswith("]")):
         host, port = text, ""
     return normalize_host(host), str(int(port)) if port else _api_server_port(existing)
 
@@ -197,7 +197,7 @@ def _convert_cert_sans(existing: SourceCluster, out: ConversionBuilder) -> None:
     """Keep kubeadm's SANs and add KubePrism's. Wildcards go into a patch, because the stack file rejects them."""
     config = existing.configuration
     location = config.location("apiServer", "certSANs")
-    unusable = [name for name in config.cert_sans if name not in LOCAL_NAMES and _is_unusable_address(name)]
+    unusable = [name for name in config.cert_sans if _is_unusable_address(name)]
     if unusable:
         out.change(location, ", ".join(unusable), "dropped because no node can have such an address")
     names = dict.fromkeys(name for name in (*LOCAL_NAMES, *config.cert_sans) if name not in unusable)

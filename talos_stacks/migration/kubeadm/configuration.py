@@ -1,6 +1,7 @@
 """Parse kubeadm's ClusterConfiguration (v1beta3 or v1beta4), and keep the location of each value."""
 
 import posixpath
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_network
@@ -18,6 +19,8 @@ SECTIONS = {
 }
 """The binary of each component, keyed by its section name in the ClusterConfiguration and in Talos."""
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
+_ENDPOINT = re.compile(r"([\w.-]+|\[[0-9a-f:.]+\])(:[0-9]*)?|[0-9a-f]*(:[0-9a-f.]*){2,}", re.IGNORECASE)
+"""A name or an address with an optional port, or an IPv6 address without brackets."""
 _COMPONENT = frozenset({"extraArgs", "extraVolumes", "extraEnvs"})
 _IMAGE = frozenset({"imageRepository", "imageTag"})
 _ETCD = {"dataDir", "extraArgs", "extraEnvs", "serverCertSANs", "peerCertSANs", *_IMAGE}
@@ -94,6 +97,8 @@ class ClusterConfiguration:
         self.kubernetes_version = self.text("kubernetesVersion")
         self.cluster_name = self.text("clusterName") or "kubernetes"
         self.endpoint = self.text("controlPlaneEndpoint")
+        if self.endpoint and not _ENDPOINT.fullmatch(self.endpoint):
+            self._reject(("controlPlaneEndpoint",), f"{show(self.endpoint)} is not a host with an optional port")
         self.certificates = posixpath.normpath(self.text("certificatesDir") or "/etc/kubernetes/pki")
         self.image_repository = self.text("imageRepository") or "registry.k8s.io"
         self.pod_subnet = self.text("networking", "podSubnet")

@@ -134,8 +134,7 @@ def check_etcd_servers(argument: Argument, out: ConversionBuilder) -> None:
 
 def _convert_audit_policy(existing: SourceCluster, argument: Argument, out: ConversionBuilder) -> None:
     policy = existing.document("audit.k8s.io/Policy", argument, "apiServer.audit-policy-file", out)
-    if policy is not None:
-        out.patch(CONTROL_PLANES, ("cluster", "apiServer", "auditPolicy"), policy)
+    if policy is not None and out.patch(CONTROL_PLANES, ("cluster", "apiServer", "auditPolicy"), policy):
         out.carry(argument.location, argument.value, "cluster.apiServer.auditPolicy")
 
 
@@ -153,8 +152,7 @@ def _convert_admission(existing: SourceCluster, argument: Argument, out: Convers
         for plugin in plugins
         if "configuration" in plugin
     ]
-    if inline:
-        out.patch(CONTROL_PLANES, _ADMISSION, inline)
+    if inline and out.patch(CONTROL_PLANES, _ADMISSION, inline):
         out.carry(argument.location, argument.value, "cluster.apiServer.admissionControl")
 
 
@@ -227,8 +225,8 @@ def _convert_scheduler_config(existing: SourceCluster, argument: Argument, out: 
     document = existing.document("KubeSchedulerConfiguration", argument, "scheduler.config", out)
     if document is not None:
         config = {key: value for key, value in document.items() if key not in _SCHEDULER_FIELDS_SET_BY_TALOS}
-        out.patch(CONTROL_PLANES, ("cluster", "scheduler", "config"), config)
-        out.carry(argument.location, argument.value, "cluster.scheduler.config")
+        if out.patch(CONTROL_PLANES, ("cluster", "scheduler", "config"), config):
+            out.carry(argument.location, argument.value, "cluster.scheduler.config")
 
 
 def reject_external_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:

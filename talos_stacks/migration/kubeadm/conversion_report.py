@@ -90,16 +90,17 @@ class ConversionBuilder:
         hint = 'set it with {{ secret("...") | flow }} in your own patch, then waive this'
         self.reject(location, subject, message, hint, name)
 
-    def patch(self, file: str, path: tuple[str, ...], value: object, *notes: str) -> None:
-        """Set a machine config value in a patch, with ``notes`` as a comment above it."""
+    def patch(self, file: str, path: tuple[str, ...], value: object, *notes: str) -> bool:
+        """Set a machine config value in a patch, with ``notes`` as a comment above it. Return False for a secret."""
         if holds_secret(path[-1], value):
             self.reject_secret(Location(path=path), path[-1], ".".join(path[1:]))
-            return
+            return False
         parent = self.patches.setdefault(file, {})
         for key in path[:-1]:
             inner = parent.setdefault(key, {})
             parent = inner.value if isinstance(inner, Commented) else inner
         parent[path[-1]] = Commented(value, notes) if notes else value
+        return True
 
     def reject_unused_waivers(self) -> None:
         used = {waived.finding.check for waived in self.waived}

@@ -86,11 +86,16 @@ def convert_kubelet(existing: SourceCluster, out: ConversionBuilder) -> None:
             out.change(document.location(field), value, "Talos sets its own value")
         elif field in _PROTECTED:
             _check_protected(document, field, existing.configuration, out)
-        elif any(isinstance(item, str) and item.startswith("/") for _, item in walk(value)):
-            out.reject(document.location(field), value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{field}")
         else:
-            out.patch(NODES, (*_CONFIG, field), value)
-            out.carry(document.location(field), value, ".".join((*_CONFIG, field)))
+            _copy_field(document, field, out)
+
+
+def _copy_field(document: Object, field: str, out: ConversionBuilder) -> None:
+    location, value = document.location(field), document.value[field]
+    if any(isinstance(item, str) and item.startswith("/") for _, item in walk(value)):
+        out.reject(location, value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{field}")
+    elif out.patch(NODES, (*_CONFIG, field), value):
+        out.carry(location, value, ".".join((*_CONFIG, field)))
 
 
 def _convert_seccomp(existing: SourceCluster, document: Object | None, out: ConversionBuilder) -> None:
