@@ -453,7 +453,7 @@ def plaintext_secret_objects(entry: Entry) -> Iterator[str]:
         objects = [document.root for document in parse(entry.text)]
     except ConfigError:  # the manifest check reports this
         return
-    for root in objects:
+    for root in (item for top in objects for item in (top, *top.items_at("items"))):  # kubectl prints a List
         if not (kind := root.get("kind")) or kind.text != "Secret":
             continue
         entries = (value for key in _SECRET_DATA_KEYS if (data := root.get(key)) for value in data.keys)
