@@ -79,7 +79,7 @@ class Leftovers:
                 continue
             if resource.type == tokens.MEMBERSHIP:
                 memberships[resource.name] = resource
-            elif resource.type in _AFTER_MEMBERSHIP:
+            else:
                 others[position] = resource
         outdated = set()
         for position, resource in others.items():

@@ -437,3 +437,62 @@ def test_plain_destroy_checks_a_provider_that_the_program_has_passed(scene):
     resources = with_users_provider(scene)
     with pytest.raises(PulumiError, match="credential of the provider own is wrong"):
         checks.require_removable(STACK, None, StateIndex(resources), warn=print)
+
+
+def access_rule(service):
+    return {"access_rules": [*READ_RULE["access_rules"], {"service": service, "method": "DELETE", "path": "/**"}]}
+
+
+def answering_writes_besides_servers(status):
+    def restrict(request, response):
+        return httpx.Response(status) if request.method != "GET" and "/servers/" not in request.url.path else response
+
+    return restrict
+
+
+def privileges_of_the_pool(*, has_vms):
+    def restrict(request, response):
+        if request.url.path.endswith("/cluster/resources") and not has_vms:
+            return httpx.Response(200, json={"data": []})
+        is_vm = request.url.params.get("path", "").startswith("/vms/")
+        return privileges()(request, response) if is_vm else response
+
+    return restrict
+
+
+@pytest.mark.parametrize(
+    ("scene", "restrict", "may_delete"),
+    [
+        pytest.param(
+            "openstack", token_with(application_credential=access_rule("compute")), True, id="rule for servers"
+        ),
+        pytest.param("openstack", token_with(application_credential=access_rule("network")), False, id="other rule"),
+        pytest.param("proxmox", privileges_of_the_pool(has_vms=False), True, id="deleted VM"),
+        pytest.param("proxmox", privileges_of_the_pool(has_vms=True), False, id="VM outside the pool"),
+        pytest.param("scaleway", answering_writes_besides_servers(403), True, id="only servers are written"),
+    ],
+    indirect=["scene"],
+)
+def test_narrow_credential_suffices_if_it_may_delete_the_machines(scene, restrict, may_delete):
+    scene.replace()
+    assert credentials.store_credentials(STACK)
+    scene.restrict = restrict
+    problem = asyncio.run(credential_access.find_access_problem(StateIndex(scene.resources), must_delete=True))
+    assert (problem is None) is may_delete, problem
+
+
+@on("openstack")
+def test_any_project_suffices_while_no_resource_names_its_own(scene):
+    scene.replace()
+    scene.restrict = token_with(project={"id": "other"})
+    for item in scene.deployment.state.values():
+        item.get("outputs", {}).pop("tenantId", None)
+    assert credentials.store_credentials(STACK) and len(scene.imports) == 1
+
+
+@on("proxmox")
+def test_malformed_token_is_neither_sent_nor_stored(scene):
+    scene.deployment.secrets[scene.name] = "hush hush"
+    with pytest.raises(PulumiError, match="USER@REALM!NAME=SECRET") as raised:
+        credentials.store_credentials(STACK)
+    assert (scene.imports, scene.hosts) == ([], set()) and "hush" not in str(raised.value)

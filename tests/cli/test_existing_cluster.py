@@ -1,5 +1,6 @@
 """`up` creates no second state for a cluster that already has one."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -11,6 +12,8 @@ from talos_stacks.core.errors import CliError, PulumiError
 from talos_stacks.engine import backend
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.engine.stack_file import read
+from talos_stacks.state import StateIndex
+from tests.cli.updates import Keyboard
 from tests.e2e.support.small import small_cluster
 
 CLUSTER = small_cluster("bare-metal")
@@ -128,3 +131,38 @@ def test_cluster_that_another_program_completes_is_created(project):
 def test_foundation_is_created(project):
     project.write("new", None, {"talos-stacks:foundation": {"name": "new"}})
     project.assert_created()
+
+
+def test_command_that_needs_a_deployed_stack_creates_none(project):
+    target = PulumiStack(Path("no-pulumi"), "new", project.folder)
+    with pytest.raises(CliError):
+        preparation.prepare(read("new", project.folder), target, yes=True, may_create=False)
+    assert project.created == []
+
+
+def test_stack_needs_a_passphrase_or_a_key_service(project, monkeypatch):
+    monkeypatch.delenv("PULUMI_CONFIG_PASSPHRASE")
+    monkeypatch.delenv("PULUMI_CONFIG_PASSPHRASE_FILE", raising=False)
+    project.assert_rejected("needs a passphrase")
+    project.write("new", secretsprovider="awskms://alias/new")
+    project.assert_created()
+
+
+@pytest.mark.parametrize(("answer", "count"), [("y\n", 1), ("n\n", 0)])
+def test_stack_in_pulumi_cloud_is_created_after_a_question_and_without_a_passphrase(
+    project, monkeypatch, answer, count
+):
+    monkeypatch.delenv("PULUMI_CONFIG_PASSPHRASE")
+    monkeypatch.setattr(PulumiStack, "backend_url", lambda _: "https://pulumi.invalid")
+    monkeypatch.setattr(PulumiStack, "reject_other_organization", lambda _: None)
+    monkeypatch.setattr("sys.stdin", Keyboard(answer))
+    project.assert_rejected("--yes alone creates no stack")
+    with nullcontext() if count else pytest.raises(CliError, match="was not created"):
+        preparation.prepare(
+            read("new", project.folder), PulumiStack(Path("no-pulumi"), "new", project.folder), yes=False
+        )
+    assert len(project.created) == count
+
+
+def test_state_without_a_cluster_has_nothing_to_rename(project):
+    assert not preparation.follow_new_name(read("new", project.folder), StateIndex(), "renamed", yes=True)

@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from talos_stacks.cli.commands.kubeadm import importing
 from talos_stacks.machinery import read_secrets_yaml
 from talos_stacks.migration.secrets_source import secrets_source
 from talos_stacks.topology import load
@@ -127,3 +128,17 @@ def test_linked_pki_folder_needs_tar_to_follow_links(
     code, _, err = import_with("-c")
     assert code == 1 and "pki only as a symbolic link; create it with `tar ch`" in err
     assert import_with("-ch")[0] == 0 and list(secrets) == ["machineSecrets"]
+
+
+def test_token_that_is_typed_is_not_echoed(secrets: Secrets, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True))
+    monkeypatch.setattr(importing, "getpass", SimpleNamespace(getpass=lambda _: TOKEN))
+    assert run("kubeadm", "import", "pki", "--token", "-")[0] == 0
+    assert read_secrets_yaml(secrets["machineSecrets"]).bootstrap_token == TOKEN
+
+
+def test_unreadable_existing_secrets_are_not_replaced(secrets: Secrets, run: Run) -> None:
+    secrets["machineSecrets"] = "certs: [hush"
+    code, _, err = run("kubeadm", "import", "pki", "--token", "token")
+    assert (code, secrets) == (1, {"machineSecrets": "certs: [hush"})
+    assert "already has different machineSecrets" in err and "hush" not in err

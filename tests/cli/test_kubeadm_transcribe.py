@@ -206,6 +206,8 @@ def test_json_has_the_report_and_the_files(checkout: Path, run: Run) -> None:
         (("Pulumi.lab.yaml",), "exactly one ClusterConfiguration is needed, found: none"),
         (("--kubeconfig", "Pulumi.yaml"), "Pulumi.yaml has no embedded CA and client certificate; use a copy of"),
         (("a", "--waive", "etcd"), "'etcd' has no reason; use the form NAME=REASON"),
+        (("a", "--waive", "etcd= "), "use the form NAME=REASON"),
+        (("a", "--waive", "=it is external"), "use the form NAME=REASON"),
         (("a", "--talos", "1.13"), "'1.13' is not a version; use the form v1.13.9"),
     ],
 )

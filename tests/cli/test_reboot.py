@@ -11,6 +11,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.cli.commands.preview.summary import Preview
+from talos_stacks.core import tokens
 from talos_stacks.engine.lock_holders import LockHolder
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.engine.stack import PulumiStack
@@ -38,9 +39,14 @@ def memory(empty_memory):
     return empty_memory
 
 
+@pytest.fixture
+def pulumi_cli(tmp_path, monkeypatch):
+    return memory_pulumi(tmp_path, monkeypatch)
+
+
 @pytest.fixture(autouse=True)
-def settings(memory, tmp_path, monkeypatch):
-    return write_project(memory, memory_pulumi(tmp_path, monkeypatch), tmp_path, monkeypatch, "demo")
+def settings(memory, pulumi_cli, tmp_path, monkeypatch):
+    return write_project(memory, pulumi_cli, tmp_path, monkeypatch, "demo")
 
 
 def lock_stack():
@@ -178,3 +184,17 @@ def test_crash_fails_the_soak_and_the_next_rollout_repeats_it(run, memory, setti
     code, out, err = run("reboot", "w1", "--yes")
     assert (code, out) == (0, "rebooted 1 node\n") and "passed its soak" in err and not lock_files()
     assert SOAK not in memory.kubernetes.annotations("w1")
+
+
+@pytest.mark.parametrize("is_bootstrapped", [True, False])
+def test_worker_reboots_without_etcd_only_before_the_bootstrap(run, memory, pulumi_cli, settings, is_bootstrapped):
+    write_stack(settings | {"rollout": {"timeout": 4}})
+    if not is_bootstrapped:
+        later = (tokens.BOOTSTRAP, tokens.KUBECONFIG)
+        pulumi_cli.resources = [item for item in pulumi_cli.resources if item["type"] not in later]
+    for node in memory.control_planes:
+        memory[node.name].member = None
+        memory[node.name].files.clear()
+        memory[node.name].is_api_ready = False
+    code, _, err = run("reboot", "w1", "--yes")
+    assert (code, reboots(memory)) == ((1, []) if is_bootstrapped else (0, ["w1"])), err

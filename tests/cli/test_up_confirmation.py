@@ -11,6 +11,7 @@ from talos_stacks.cli.commands.up import planning, stack_update
 from talos_stacks.cli.output.pulumi_run import UpdateResult
 from talos_stacks.core import tokens
 from talos_stacks.core.internal_variables import WITHOUT_ETCD
+from talos_stacks.engine.stack_file import read
 from talos_stacks.lifecycle.rollout.plan import RolloutPlan, RolloutStep, StepKind
 from talos_stacks.machineconfig.impact_table import Impact
 from talos_stacks.machineconfig.value_changes import ValueChange
@@ -229,3 +230,36 @@ def test_replacement_skips_the_etcd_of_blank_machines_only_before_the_bootstrap(
     pulumi.resources = [NODE, resource(tokens.CONFIGURATION_APPLY, "small-controlplane")]
     run("replace", "small-worker", "--yes")
     assert [variables.get(WITHOUT_ETCD) for variables in updates.environments] == [None, "small-worker"]
+
+
+@pytest.mark.parametrize(("steps", "is_unverified"), [([CHANGE], False), ([], True)])
+def test_caveat_leaves_a_node_unverified_only_in_an_update_without_steps(run, pulumi, updates, steps, is_unverified):
+    pulumi.preview = {"steps": steps}
+    updates.results.append(UpdateResult(0, report=ProgramReport(caveats=["w-1 did not answer"])))
+    out = run("up", "--all", "--yes")[1]
+    assert (len(updates.options), "verified" in out.splitlines()[-1]) == (1, is_unverified), out
+
+
+def test_failed_replacement_names_its_cause_although_the_state_is_unreadable(run, pulumi, monkeypatch):
+    def fail(*_, **__):
+        pulumi.errors["export"] = "error: the bucket did not answer"
+        return UpdateResult(1, "w-1 is down")
+
+    monkeypatch.setattr(stack_update, "run_update", fail)
+    code, out, _ = run("up", "--yes", "--replace", NODE["urn"])
+    assert code == 1 and "w-1 is down" in out
+
+
+@pytest.mark.parametrize(("kind", "is_checked"), [("proxmox", True), ("scaleway", False), ("foundation", False)])
+def test_unconfirmed_update_without_steps_checks_only_nodes_that_need_no_port(tmp_path, monkeypatch, kind, is_checked):
+    if kind == "foundation":
+        (tmp_path / "Pulumi.prod.yaml").write_text("config: {'talos-stacks:foundation': {name: prod}}")
+    else:
+        cluster = small_cluster(kind)
+        cluster["platform"] |= {"talosApi": {"open": "during-up"}} if kind == "scaleway" else {}
+        write_stack(cluster, "prod")
+    monkeypatch.setattr(stack_update, "StackState", Mock())
+    monkeypatch.setattr(stack_update, "find_open_records", find := Mock(return_value=[]))
+    request = planning.UpdateRequest(read("prod", tmp_path), "")
+    plan = Mock(request=request, is_settled=False, has_steps=False, is_resumed=False, changes=None)
+    assert (stack_update.apply_update(plan), find.called) == (0, is_checked)

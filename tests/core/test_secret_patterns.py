@@ -1,14 +1,21 @@
 """Each degree of suspicion includes the one before it, and only evident settings count as public."""
 
+from base64 import b64encode
+
 import pytest
 
 from talos_stacks.core.secrets.formats import (
     assigns_secret,
+    has_secret_line,
     is_clearly_public,
     is_sensitive_name,
     may_have_secret,
+    redact_private_keys,
     replace_encoded,
+    value_may_be_secret,
 )
+
+CERTIFICATE = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"
 
 
 @pytest.mark.parametrize(
@@ -60,3 +67,40 @@ def test_evident_setting_is_public(name, value):
 def test_path_with_digits_and_capitals_is_not_taken_for_base64():
     path = "/system/secrets/kubernetes/KubeAPIServer/config1"
     assert replace_encoded(f"{path} {'0a' * 32} {'x3Y' * 12}", "-") == f"{path} {'0a' * 32} -"
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [("port 1\nrequirepass hush\n", True), ("port 1\n  # requirepass hush\n", False), ("requirepass\nhush", False)],
+)
+def test_secret_line_counts_only_if_it_is_in_effect(text, expected):
+    assert has_secret_line(text) is expected
+
+
+@pytest.mark.parametrize(
+    ("name", "value", "expected"),
+    [
+        ("password", "hush", True),
+        ("password", "[hush", True),
+        ("secretName", "login", False),
+        ("password", " ", False),
+        ("token", CERTIFICATE, False),
+        ("args", "--token-file=/run/token", False),
+        ("secretRef", "=hush token: hush", True),
+    ],
+)
+def test_value_may_be_a_secret_by_its_name_or_its_text(name, value, expected):
+    assert value_may_be_secret(name, value) is expected
+
+
+@pytest.mark.parametrize(
+    ("value", "expected"),
+    [("example.net/a:b@sha256:0a", True), ("me:hush@db", False), ("s3://bucket/A1b2", False), ("hush!word", False)],
+)
+def test_setting_is_public_unless_it_has_a_login_a_url_or_odd_characters(value, expected):
+    assert is_clearly_public("source", value) is expected
+
+
+def test_encoded_key_is_redacted_but_an_encoded_certificate_is_not():
+    certificate, key = (b64encode(text.encode()).decode() for text in (CERTIFICATE, "-----BEGIN PRIVATE KEY-----\nA"))
+    assert redact_private_keys(f"crt: {certificate} key: {key}") == f"crt: {certificate} key: [redacted]"

@@ -9,7 +9,7 @@ from talos_stacks.engine.pull_request.guard import check_secret_uses
 from talos_stacks.machineconfig import Patch
 from talos_stacks.machineconfig.placeholder import placeholder
 from talos_stacks.machineconfig.plan import unchecked_plan
-from talos_stacks.migration.restricted_secrets import credential_warnings
+from talos_stacks.migration.restricted_secrets import credential_warnings, restricted_uses
 from talos_stacks.topology import load
 from tests.checkout import ROOT
 from tests.e2e.support.small import small_cluster
@@ -72,3 +72,8 @@ def test_placeholder_that_no_value_will_replace_needs_no_review():
 def test_only_a_credential_of_the_program_gets_a_warning():
     (warning,) = credential_warnings(plan_with("", names=["password", "snapshotIdentity"]))
     assert "snapshotIdentity" in str(warning)
+
+
+def test_credential_in_a_patch_that_is_no_yaml_still_counts():
+    plan = plan_with("machine: {env: [SECRET")
+    assert [use.secret for use in restricted_uses(plan, ["password"])] == ["password"]

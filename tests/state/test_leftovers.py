@@ -75,3 +75,9 @@ def test_other_states_are_left_alone(resources):
 def test_node_with_a_new_membership_is_still_being_replaced_until_it_has_its_config(minute, has_left):
     cluster = DeployedState.of(StateIndex([membership(minute), apply(4, **DELETED)]))
     assert cluster.replaced_nodes == cluster.rejoining_nodes == ({"w-1"} if has_left else set())
+
+
+def test_duplicate_of_one_node_outdates_nothing_of_another():
+    other = [membership(30, name="w-2"), apply(4, name="w-2")]
+    leftovers = Leftovers({"resources": [membership(11), release(12), release(3, delete=True), *other]})
+    assert leftovers.nodes == ["w-1"] and leftovers.repaired()["resources"][-2:] == other

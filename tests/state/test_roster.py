@@ -2,6 +2,7 @@
 
 import shutil
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -137,3 +138,11 @@ def test_node_at_the_address_of_another_that_stays_does_not_accept_its_machine()
         first["address"], second["address"] = second["address"], first["address"]
 
     assert accepted(swap, WORKER) == {MachineIdentity("lab", WORKER, "worker")}
+
+
+def test_patch_that_is_too_large_to_search_is_left_to_the_rendering(tmp_path, monkeypatch):
+    (tmp_path / "patches/all").mkdir(parents=True)
+    (tmp_path / "patches/all/70.yaml").write_text(document("KubeClusterConfig", clusterName="other"))
+    monkeypatch.setattr("talos_stacks.state.roster.limits", Mock(read_text=Mock(side_effect=OSError)))
+    identities = roster_of_files(lab_plan().topology, tmp_path / "patches").identities
+    assert identities[WORKER] == (MachineIdentity("other", WORKER, "worker"),)

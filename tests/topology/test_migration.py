@@ -2,6 +2,7 @@
 
 import pytest
 
+from talos_stacks.findings import FindingsError
 from talos_stacks.topology import load
 from tests.topology.stacks import valid
 
@@ -42,3 +43,13 @@ def test_nodes_without_replaces_join_in_file_order() -> None:
     topology = load(valid("kubeadm", one_master))
     assert topology.migration
     assert names(topology.migration.order) == ["cp-2", "cp-3", "worker-1", "cp-1"], "the only master is replaced last"
+
+
+def test_missing_endpoint_is_reported_once_if_there_is_no_default() -> None:
+    raw = valid("kubeadm")
+    del raw["endpoint"]
+    raw["network"].pop("vip", None)
+    with pytest.raises(FindingsError) as raised:
+        load(raw)
+    assert [finding.location.path[-1:] for finding in raised.value.findings].count(("endpoint",)) == 1
+    assert "kubeconfigs of the kubeadm cluster" not in str(raised.value)

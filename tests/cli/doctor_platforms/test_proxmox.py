@@ -236,3 +236,15 @@ def test_privileges_for_moving_the_cloud_init_drive_are_required(api, cluster):
 
 def test_guide_shows_the_results_for_its_cluster(api):
     assert_documented("proxmox-doctor", printed(diagnose(api, guide_cluster("proxmox"))))
+
+
+def test_token_that_cannot_delete_old_images_gets_only_a_warning(api, cluster):
+    api.acl["/"] -= {"Datastore.Allocate"}
+    results = diagnose(api, cluster)
+    (warning,) = problems(results, Severity.WARNING)
+    assert warning.startswith("the token lacks Datastore.Allocate on /storage/local,") and problems(results) == []
+
+
+def test_only_the_vm_that_lacks_a_privilege_is_named(api, cluster):
+    api.acl |= {"/pool": {"Pool.Allocate", "Pool.Audit"}, "/vms/121": set(ROLE) - {"VM.PowerMgmt"}}
+    assert problems(diagnose(api, cluster)) == ["the token lacks VM.PowerMgmt on /vms/121"]

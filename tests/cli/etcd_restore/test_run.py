@@ -124,3 +124,35 @@ def test_only_a_volume_that_the_machine_has_mounted_spares_its_longhorn_disk(pro
     add_user_volume(memory["cp2"])
     (warning,) = (line for line in project.restore("--discard-current").err.splitlines() if "doctor" in line)
     assert "cp1" in warning
+
+
+def test_invalid_record_of_the_machines_stops_the_restore(project, memory, monkeypatch):
+    memory["cp3"].enter_maintenance()
+    monkeypatch.setenv(RECONFIGURE, "cp3")
+    Path("hardware").mkdir()
+    Path("hardware/demo.json").write_text("{")
+    assert "nothing was erased: hardware/demo.json is invalid" in project.rejection("--discard-current", "--yes")
+
+
+def test_question_names_the_volumes_that_a_new_machine_formats(project, memory, monkeypatch):
+    memory["cp3"].enter_maintenance()
+    monkeypatch.setenv(RECONFIGURE, "cp3")
+    assert "formats" not in project.question("--discard-current")
+    project.stack["platform"]["volumes"] = {
+        "longhorn": {"disk": "local", "minSize": "10GiB", "roles": ["controlplane"]}
+    }
+    for node in project.stack["nodes"]:
+        node["disks"] = {"local": {"serial": "DATA"}}
+    question = project.question("--discard-current")
+    assert "cp3 formats the disks for longhorn" in question and question.count("formats") == 1
+
+
+@pytest.mark.parametrize("is_reachable", [True, False])
+def test_snapshot_without_a_voter_advises_a_copy_only_if_a_node_can_give_one(project, memory, is_reachable):
+    for node in memory.control_planes:
+        if is_reachable:
+            memory[node.name].stop_etcd()
+        else:
+            memory[node.name].power_off()
+    code, _, err = project.command("etcd", "snapshot")
+    assert (code, "--copy-from NODE" in err) == (1, is_reachable) and not list(Path("kept").rglob("*.age"))

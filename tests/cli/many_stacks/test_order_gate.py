@@ -1,6 +1,7 @@
 """When the stacks before a stack let it change, on a fake clock."""
 
 from dataclasses import dataclass
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,7 +9,8 @@ from talos_stacks.cli.commands.up import order_gate
 from talos_stacks.cli.commands.up.order_gate import Readiness
 from talos_stacks.core.errors import CliError
 from talos_stacks.engine.backend import History
-from talos_stacks.engine.workspace.stack_order import StackOrder
+from talos_stacks.engine.stack_file import read
+from talos_stacks.engine.workspace.stack_order import StackOrder, Unreadable
 from tests.cli.many_stacks.support import write_stacks
 
 START = 1_000_000.0
@@ -73,3 +75,40 @@ def entry(second, result="succeeded", kind="update", **changes):
 )
 def test_soak_counts_from_the_update_that_completed_the_latest_change(entries, expected):
     assert History.of(entries) == expected
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        pytest.param({}, Readiness((), START), id="ready"),
+        pytest.param({"is_finished": False}, Readiness(("its last update has not succeeded",)), id="failed update"),
+        pytest.param({"problems": ("down",), "steps": [1]}, Readiness(("down",), START), id="unhealthy"),
+        pytest.param({"problems": ("down",), "has_cluster": False}, Readiness((), START), id="foundation"),
+        pytest.param({"errors": ["a", "b"]}, Readiness(("its preview fails: a",), START), id="failed preview"),
+        pytest.param({"steps": [1]}, Readiness(("it has pending changes",), START), id="pending"),
+    ],
+)
+def test_stack_is_ready_only_if_it_is_updated_and_healthy_and_has_no_pending_change(changes, expected, monkeypatch):
+    healthy = {"is_finished": True, "has_cluster": True, "problems": (), "errors": [], "steps": []}
+    stack = SimpleNamespace(**healthy | changes)
+    monkeypatch.setattr(History, "read", lambda _: History(is_finished=stack.is_finished, changed_at=START))
+    monkeypatch.setattr(order_gate, "with_program_topology", lambda _: stack)
+    monkeypatch.setattr(order_gate, "find_problems", lambda stack: stack.problems)
+    monkeypatch.setattr(order_gate, "run_preview", lambda _: stack)
+    assert order_gate.assess_with_preview(object()) == expected
+
+
+@pytest.mark.parametrize(
+    ("canary", "reason"),
+    [
+        pytest.param(Readiness((), START - 600), "", id="soaked"),
+        pytest.param(Readiness((), START - 599), "of its soak are left", id="soaking"),
+        pytest.param(Unreadable("no passphrase\nset one"), "(no passphrase)", id="unreadable"),
+    ],
+)
+def test_single_update_warns_of_a_predecessor_that_soaks_or_is_unreadable(canary, reason, tmp_path, monkeypatch):
+    write_stacks(tmp_path, canary=[], west=[{"stack": "canary", "soak": 600}])
+    monkeypatch.setattr(order_gate, "time", Clock())
+    monkeypatch.setattr(order_gate, "read_each", lambda *_, **__: {"canary": canary})
+    warnings = list(order_gate._describe_skipped_order(read("west", tmp_path)))
+    assert [reason in warning for warning in warnings] == [True] * bool(reason)

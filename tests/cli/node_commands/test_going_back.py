@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from talos_stacks.cli.commands import reset
 from talos_stacks.engine import backend, stack_state
 from talos_stacks.engine.cluster.unfinished import revert_removals
 from talos_stacks.engine.status import collect
@@ -168,3 +169,38 @@ def test_reset_names_the_record_that_it_cannot_remove(run, migration, memory):
     memory.after("Reset", lambda: memory.fail("patch configmaps/*", HttpError(403)))
     code, _, err = run("reset", "w1", "--yes")
     assert code == 0 and "may still have a record of the workloads of w1" in err
+
+
+def test_reset_of_a_retiring_worker_is_no_way_back(run, migration, memory):
+    cluster = migration.settings()
+    memory.add("w2", "worker")
+    worker = {"name": "w2", "role": "worker", "address": memory["w2"].address, "installDisk": {"serial": "SYSTEM"}}
+    write_stack(cluster | {"nodes": [*cluster["nodes"], worker | {"retire": True}]})
+    code, out, err = run("reset", "w2", "--yes")
+    assert code == 0 and "w2 was reset" in out and "go back" not in out, err
+
+
+@pytest.mark.parametrize(
+    ("node", "predecessor", "leaves_load_balancer"), [("cp1", "", True), ("cp1", "old1", False), ("w1", "", False)]
+)
+def test_address_leaves_the_load_balancer_unless_a_kubeadm_machine_returns_to_it(
+    migration, memory, node, predecessor, leaves_load_balancer
+):
+    cluster = migration.settings()
+    if predecessor:
+        cluster["kubeadm"]["nodes"][0]["address"] = memory[node].address
+    else:
+        (entry,) = (entry for entry in cluster["nodes"] if entry["name"] == node)
+        spare = entry | {"name": "spare", "address": "192.0.2.99"}
+        del entry["replaces"]
+        cluster["nodes"].append(spare)
+    topology = load(cluster)
+    advice = reset._describe_going_back(topology.migration, topology.node(node))
+    assert (f"take {memory[node].address} out of your load balancer" in advice) is leaves_load_balancer
+
+
+def test_snapshot_asks_no_kubeadm_machine(run, migration, memory):
+    write_stack(migration.settings())
+    memory["cp1"].stop_etcd()
+    code, _, err = run("etcd", "snapshot")
+    assert code == 1 and "cp1" in err and "old1" not in err

@@ -219,3 +219,18 @@ def test_destroy_resumes_after_the_stored_topology_is_gone(run, pulumi_cli, sett
     FILES["partial"](settings)
     pulumi_cli.resources = [step("delete", SERVER, "server")["oldState"]]
     assert (run("destroy", "--yes")[0], pulumi_cli.changes) == (0, ["destroy"])
+
+
+@pytest.mark.parametrize("is_standard", [True, False])
+def test_invalid_topology_stops_a_destroy_while_there_are_nodes(run, memory, pulumi_cli, settings, is_standard):
+    if is_standard:
+        Path("__main__.py").write_bytes((ROOT / "__main__.py").read_bytes())
+    write_stack(settings | {"versions": {"talos": "newest"}})
+    code, _, err = run("destroy", "--yes")
+    assert (code, pulumi_cli.changes, memory.changes) == (1, [], []) and "versions.talos" in err
+
+
+def test_replacement_before_the_first_update_asks_for_one(run, pulumi_cli, program):
+    pulumi_cli.resources = []
+    code, _, err = run("replace", "w1", "--yes")
+    assert (code, program.options) == (1, []) and "talos-stacks up" in err and "has no Cluster" not in err

@@ -75,3 +75,11 @@ def test_member_is_not_erased_if_the_snapshot_cannot_be_stored(run, memory, sett
     write_stack(settings | {"backup": {"recipients": recipients, "to": "Pulumi.yaml/snapshots"}})
     code, _, err = run(*command.split(), "cp2", "--yes")
     assert (code, memory.changes) == (1, []) and "Pulumi.yaml/snapshots" in err
+
+
+@pytest.mark.parametrize(("command", "is_stopped"), [("reset cp3", True), ("etcd rejoin cp3", False)])
+def test_pod_that_stops_other_drains_is_listed_as_lost_in_a_repair(run, memory, command, is_stopped):
+    memory.kubernetes.add_pod("one-off", "cp3")["metadata"]["ownerReferences"] = []
+    err = run(*command.split())[2]
+    assert "one-off" in err
+    assert ("no drain will begin" in err, "this will be lost" in err) == (is_stopped, not is_stopped)

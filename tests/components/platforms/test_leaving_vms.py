@@ -1,7 +1,7 @@
 """The program names the VMs that it will delete, and the lifecycle provider checks each after its node's removal."""
 
 import asyncio
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pulumi
 import pytest
@@ -101,3 +101,15 @@ def test_guest_that_cannot_be_read_after_the_drain_stops_the_deletion(remove, mo
 
     with pytest.raises(OperationError, match=r"guest 121 was not deleted, because it could not be read .*no route"):
         remove(lose_host)
+
+
+def test_vm_that_is_gone_after_the_drain_stops_nothing(remove, monkeypatch):
+    find = AsyncMock(return_value=None)
+    remove(lambda: monkeypatch.setattr(Client, "find_guest", find))
+    find.assert_awaited_once_with(121)
+
+
+def test_container_that_gets_the_id_during_the_drain_stops_the_deletion(remove, monkeypatch):
+    container = {"type": "lxc", "node": "pve", "vmid": 121, "name": WORKER, "pool": "small"}
+    with pytest.raises(OperationError, match=r"guest 121 was not deleted: .* is a container"):
+        remove(lambda: monkeypatch.setattr(Client, "find_guest", AsyncMock(return_value=container)))

@@ -18,7 +18,9 @@ from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.openstack.gateway import OpenStackGateway
 from talos_stacks.simulator.cloud.openstack.networking import is_admitted
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
+from tests.e2e.support.small import small_cluster
 from tests.engine.ports.keeper_thread import keep_ports_in_thread
 from tests.engine.ports.openstack_project import BOTH, FIRST, SECOND, Project, cluster
 
@@ -240,3 +242,53 @@ def test_lab_admits_only_what_a_security_group_allows(number: int, source: str, 
     inventory["server"] = {"kind": "server", "uses": ["mine-50111"]}
     inventory["mine-50111"]["uses"].append("group")
     assert is_admitted(inventory, "mine-50111", number, IPv4Address(source)) is expected
+
+
+async def test_first_update_closes_every_forward_while_no_new_node_is_configured(project, monkeypatch):
+    monkeypatch.setattr(OpenStackGateway, "_is_in_maintenance", AsyncMock(return_value=True))
+    forwards, mine = {*BOTH, PortForward(40111, FIRST.address, 6443)}, gateway(cluster())
+    await mine.expect_stale_state(load(cluster()), is_update=True)
+    await mine.open(forwards)
+    assert await mine.close(forwards) == 3 and project.open_ports == set()
+
+
+async def test_forwards_lead_into_the_subnet_that_the_stack_file_names(project: Project) -> None:
+    raw, subnet = cluster(), "5d0c7f0e-3c1b-4a52-9d57-0b1f6a7c2e01"
+    project.inventory[subnet] = project.inventory.pop("mine")
+    for forward in BOTH:
+        project.inventory[f"mine-{forward.public}"]["uses"] = [subnet]
+    raw["platform"]["network"] = {"id": "5d0c7f0e-3c1b-4a52-9d57-0b1f6a7c2e02", "subnet": subnet}
+    raw["platform"].pop("externalNetwork", None)
+    mine = gateway(raw, subnet="")
+    assert await mine.open(BOTH) == ""
+    assert {rule.port for rule in (await mine._floating_ip.rules()).values()} == {"mine-50111", "mine-50121"}
+
+
+async def test_first_update_takes_its_subnet_from_the_state_if_a_copy_creates_one_too(project: Project) -> None:
+    created = {key: project.inventory.pop(key) for key in list(project.inventory) if key != "network"}
+    first = gateway(cluster(), subnet="")
+    await first.open(BOTH)
+    project.inventory |= created
+    assert await first.open(BOTH) == "" and project.open_ports == set()
+    first._state_source = lambda: StateIndex.of_deployment(mock_stack(cluster()).deployment())
+    assert await first.open(BOTH) == ""
+    assert {rule.port for rule in (await first._floating_ip.rules()).values()} == {"mine-50111", "mine-50121"}
+
+
+async def test_obsolete_forward_is_closed_once_the_subnet_is_known(project: Project) -> None:
+    raw, vip = cluster(), PortForward(40005, "10.30.0.5", 6443)
+    raw["network"]["vip"] = vip.address
+    project.inventory["vip"] = {"kind": "port", "address": vip.address, "uses": ["mine"]}
+    await gateway(raw).open({vip})
+    raw["platform"]["floatingAddress"] = "203.0.113.21"
+    late = gateway(raw, subnet="")
+    subnet = project.inventory.pop("mine")
+    await late.open(())
+    project.inventory["mine"] = subnet
+    assert project.open_ports == {40005}
+    await late.open(())
+    assert project.open_ports == set()
+
+
+async def test_stack_without_a_gateway_has_no_open_forward() -> None:
+    assert await OpenStackGateway.open_since(load(small_cluster("openstack")), "secret", StateIndex()) == {}

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from contextlib import nullcontext
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -13,6 +14,8 @@ from talos_stacks.engine.ports import port_access
 from talos_stacks.platforms import gateway
 from talos_stacks.platforms.scaleway.gateway import ScalewayGateway
 from talos_stacks.simulator.fake_providers.store import Store
+from talos_stacks.state import StateIndex
+from talos_stacks.topology import load
 from tests.e2e.support.small import small_cluster
 from tests.engine.ports.keeper_thread import keep_ports_in_thread
 from tests.simulator.scaleway_api import LabApi, answer_with
@@ -103,3 +106,23 @@ def test_forward_that_stays_open_without_an_answer_gets_a_warning(api, monkeypat
     assert reachable(api) == {40111, 50111, 50121}
     (warning,) = capsys.readouterr().err.splitlines()
     assert warning.startswith("warning: port 50121 of the gateway stays open, but 10.30.0.121 did not answer")
+
+
+def test_forward_to_a_machine_that_answers_without_a_certificate_is_closed(api, monkeypatch):
+    def connect(address, credentials, *, port, timeout):
+        assert (address, credentials, timeout) == ("203.0.113.10", None, 5)
+        rejection = TalosError("gateway", Code.UNAVAILABLE, "closed") if port == FIRST.public else None
+        return nullcontext(Mock(version=AsyncMock(side_effect=rejection)))
+
+    monkeypatch.setattr(ScalewayGateway, "_is_in_maintenance", gateway.Gateway._is_in_maintenance)
+    monkeypatch.setattr(gateway, "Client", connect)
+    monkeypatch.setattr(gateway, "demands_certificate", AsyncMock(return_value=True))
+    port_access.close_leftover_ports(stack(FIRST, SECOND))
+    assert reachable(api) == {40111, 50111}
+
+
+def test_closing_needs_no_state_once_a_destroy_has_deleted_the_forwards(api):
+    port_access.close_leftover_ports(stack(mode=False))
+    read_state = Mock(side_effect=gateway.PortForwardError("the stack is gone"))
+    topology = load(stack().config()["talos-stacks:cluster"]["objectValue"])
+    assert asyncio.run(ScalewayGateway(topology, "key", StateIndex(), read_state).close({FIRST, SECOND})) == 0

@@ -132,3 +132,41 @@ def test_secret_does_not_get_the_name_of_a_credential_of_the_product(name, key):
 def test_each_secret_of_a_built_in_patch_is_reserved():
     texts = (path.read_text() for path in (ROOT / "patches").rglob("*.j2"))
     assert {name for text in texts for name in re.findall(r'secret\("(\w+)"\)', text)} == CLUSTER_CREDENTIALS
+
+
+@pytest.mark.parametrize(("key", "hidden"), [("checksum/controller", []), ("example.net/controller", ["a1b2c3d4e"])])
+def test_checksum_that_helm_adds_to_a_pod_stays_readable(key, hidden):
+    assert hidden_in(f"kind: Pod\nmetadata: {{annotations: {{{key}: a1b2c3d4e}}}}\n") == hidden
+
+
+def block_of(key: str, lines: list[str]) -> str:
+    return of_kind("ConfigMap", "\n    ".join([f"data:\n  {key}: |", *lines]))
+
+
+@pytest.mark.parametrize(
+    ("key", "lines", "count"),
+    [
+        pytest.param("app.yaml", [f"a{n}: hush" for n in range(20)], 20, id="many secrets"),
+        pytest.param("app.yaml", [f"a{n}: hush" for n in range(21)], 1, id="too many secrets"),
+        pytest.param("secrets.yaml", ["a: hush", "b: hush"], 1, id="sensitive name"),
+        pytest.param("app.yaml", ["- hush", "- hush"], 1, id="no mapping"),
+    ],
+)
+def test_block_of_yaml_is_hidden_value_by_value_or_as_a_whole(key, lines, count):
+    hidden = hidden_in(block_of(key, lines))
+    assert len(hidden) == count and "".join(hidden).count("hush") == len(lines) and "kind" not in "".join(hidden)
+
+
+@pytest.mark.parametrize(
+    ("body", "known", "hidden"),
+    [
+        ("spec: {nodeName: a-motto-b}", "motto", "a-motto-b"),
+        ("spec: {} # the motto is short", "motto", "the motto is short"),
+        ("spec: {args: [--level=motto]}", "motto", "motto"),
+        ("spec: {args: [--motto=info]}", "motto", "--motto=info"),
+    ],
+)
+def test_known_secret_is_hidden_where_nothing_else_gives_it_away(body, known, hidden):
+    text = of_kind("Pod", body)
+    assert hidden_in(text) == []
+    assert [span.value for span in find_secret_spans(text, KnownSecrets({"a": known}))] == [hidden]
