@@ -31,6 +31,7 @@ FILE = """machine:
         password = hunter22
 """
 SECRET = "apiVersion: v1\nkind: Secret\nmetadata: {name: login, namespace: default}\nstringData: {pin: hunter22}\n"
+SECRET_IN_LIST = "apiVersion: v1\nkind: List\nitems:\n- " + "\n  ".join(SECRET.splitlines()) + "\n"
 NAMESPACE = "{apiVersion: v1, kind: Namespace, metadata: {name: app, labels: {team: %s}}}\n"
 VOLUME = "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\n"
 ANONYMOUS = """apiVersion: v1alpha1
@@ -229,6 +230,7 @@ def test_other_change_of_the_image_passes(plan):
         ("all", PASSWORD, ("username: me", "username: you")),
         ("all", FILE, ("info", "debug")),
         ("manifests/app", SECRET, ("default}", "default, labels: {a: b}}")),
+        ("manifests/app", SECRET_IN_LIST, ("default}", "default, labels: {a: b}}")),
     ],
 )
 def test_new_secret_is_an_error_where_a_deployed_one_is_not(plan, layer, text, harmless):

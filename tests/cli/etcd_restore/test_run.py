@@ -10,7 +10,7 @@ import pytest
 from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.lifecycle.inspection import recorded_machines
 from talos_stacks.lifecycle.snapshots import bolt
-from tests.cli.etcd_restore.project import IDENTITY, RESTORED, checkpoints, secrets
+from tests.cli.etcd_restore.project import IDENTITY, RESTORED, checkpoints, saved_data, secrets
 from tests.cli.updates import Keyboard
 from tests.memory_cluster.storage import add_user_volume
 
@@ -156,3 +156,11 @@ def test_snapshot_without_a_voter_advises_a_copy_only_if_a_node_can_give_one(pro
             memory[node.name].power_off()
     code, _, err = project.command("etcd", "snapshot")
     assert (code, "--copy-from NODE" in err) == (1, is_reachable) and not list(Path("kept").rglob("*.age"))
+
+
+def test_snapshot_overwrites_a_file_only_with_force(project):
+    Path("old.db.age").write_text("earlier")
+    code, _, err = project.command("etcd", "snapshot", "--out=old.db.age")
+    assert (code, Path("old.db.age").read_text()) == (1, "earlier") and "--force" in err
+    assert project.command("etcd", "snapshot", "--out=old.db.age", "--force")[0] == 0
+    assert saved_data(".") == project.current_data

@@ -43,3 +43,10 @@ def test_decrypted_text_that_is_no_yaml_is_not_quoted(tmp_path, monkeypatch):
 )
 def test_secret_boolean_belongs_to_its_own_field_or_to_any_if_it_is_a_variable(name, is_secret):
     assert KnownSecrets({name: "true"}).booleans_at("machine.features.hostDNS.enabled", True) == [name] * is_secret
+
+
+def test_failed_decryption_quotes_only_the_errors_of_its_program(tmp_path, monkeypatch):
+    run = Mock(return_value=subprocess.CompletedProcess([], 3, "password: hush\n", "\nno such file\n"))
+    with pytest.raises(CliError, match=r"a\.yaml: vals exited with code 3\nno such file$"):
+        resolve(tmp_path, monkeypatch, run)
+    assert run.call_args.kwargs.items() >= {"cwd": tmp_path, "input": STORED, "capture_output": True}.items()

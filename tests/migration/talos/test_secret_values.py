@@ -170,3 +170,10 @@ def test_known_secret_is_hidden_where_nothing_else_gives_it_away(body, known, hi
     text = of_kind("Pod", body)
     assert hidden_in(text) == []
     assert [span.value for span in find_secret_spans(text, KnownSecrets({"a": known}))] == [hidden]
+
+
+@pytest.mark.parametrize(("sizes", "count"), [([100], 100), ([101], 1), ([100] * 3, 300), ([100, 100, 100, 1], None)])
+def test_object_or_manifest_with_too_many_secrets_becomes_one(sizes, count):
+    objects = (of_kind("Secret", f"stringData: {json.dumps(dict.fromkeys(range(size), 'hush'))}") for size in sizes)
+    spans = find_secret_spans("---\n".join(objects), KnownSecrets({}))
+    assert (spans and len(spans)) == count
