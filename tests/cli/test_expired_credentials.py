@@ -17,7 +17,7 @@ from talos_stacks.clients.scaleway import ScalewayError
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.credential_copies import StackCredentials, renewed_certificates, replaced_logins, with_inputs
-from talos_stacks.engine.credentials import find_outdated
+from talos_stacks.engine.credentials import find_outdated, store_credentials
 from talos_stacks.engine.destroy.checks import require_access
 from talos_stacks.engine.plugin import server
 from talos_stacks.machinery import client_certificate, talosconfig
@@ -26,6 +26,7 @@ from talos_stacks.machinery.pki import generate_talos_ca
 from talos_stacks.platforms.clients import ProxmoxLogin, ScalewayLogin, platform_client
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
+from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.states import exported, secret
 from tests.e2e.support.small import small_cluster
 from tests.network import mock_http
@@ -134,3 +135,22 @@ def test_rejected_key_of_the_backend_is_not_taken_for_a_corrupt_state(run, check
     (fake_pulumi / "fails").write_text("error: failed to load checkpoint: api error ExpiredToken")
     code, _, errors = run(command, "--stack", "lab")
     assert code and "AWS_ACCESS_KEY_ID" in errors and "backups" not in errors
+
+
+def with_provider(deployment, client):
+    inputs = {"crt": secret(client.crt), "key": secret(client.key)}
+    return [*deployment["resources"], resource(LIFECYCLE, "machines", inputs=inputs)]
+
+
+def test_expired_certificate_alone_is_renewed_in_the_state(bundle, tmp_path, monkeypatch):
+    pulumi = memory_pulumi(tmp_path, monkeypatch)
+    pulumi.resources = with_provider(exported(bundle, client := expired(bundle.os))["deployment"], client)
+    assert store_credentials(pulumi.stack) == ["stored a renewed Talos client certificate in the state"]
+    assert store_credentials(pulumi.stack) == [] and pulumi.changes == ["import"]
+
+
+@pytest.mark.parametrize("has_secrets", [True, False], ids=["it is short-lived", "the secrets are deleted"])
+def test_certificate_that_cannot_be_renewed_stops_no_destroy(bundle, has_secrets):
+    client = client_certificate(bundle.os, lifetime=timedelta(hours=12)) if has_secrets else expired(bundle.os)
+    deployment = exported(bundle, client)["deployment"] if has_secrets else {"resources": []}
+    assert require_access(Mock(), StateIndex(with_provider(deployment, client))) == []

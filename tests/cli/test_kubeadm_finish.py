@@ -5,9 +5,10 @@ import sys
 from contextlib import redirect_stdout
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 import yaml
@@ -15,6 +16,8 @@ import yaml
 from talos_stacks.cli.commands.kubeadm import finish
 from talos_stacks.cli.main import main
 from talos_stacks.cli.options import Options
+from talos_stacks.clients.kubernetes import Client, KubernetesError
+from talos_stacks.engine.cluster.kubeadm_cleanup import find_key_copies, fingerprint, rewrite_secrets
 from talos_stacks.engine.preview import PreviewStep, PulumiPreview
 from talos_stacks.machinery import Bundle, client_certificate, generate_secrets
 from talos_stacks.machinery.clients import kubeconfig_of
@@ -259,3 +262,49 @@ def test_kube_proxy_that_talos_does_not_manage_is_listed(cluster: Cluster, run: 
         stack["network"] |= {"cni": "none", "kubeProxy": is_managed}
         write_cluster(cluster, stack)
         assert ("kube-proxy keeps its version" in run("kubeadm", "finish", "--stack", "lab")[1]) is not is_managed
+
+
+def test_nothing_is_deleted_while_the_etcd_members_are_unknown(cluster, run):
+    cluster.members.clear()
+    code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
+    assert (code, cluster.store.calls) == (1, []) and "no control plane returned the etcd member list" in err
+
+
+def test_nothing_is_deleted_if_kubernetes_does_not_answer_a_query(cluster, run):
+    del cluster.store.objects[NAMESPACE]
+    code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
+    assert (code, cluster.store.calls) == (1, []) and "the Kubernetes API at" in err and "internal error" not in err
+
+
+@pytest.mark.parametrize(("status", "stops"), [(404, False), (409, False), (403, True)])
+def test_only_an_object_that_is_gone_or_new_does_not_stop_the_deletions(cluster, run, monkeypatch, status, stops):
+    errors = chain([None, KubernetesError("cp-1", status, "denied")], repeat(None))
+    monkeypatch.setattr(Client, "delete", delete := AsyncMock(side_effect=errors))
+    code, _, err = run("kubeadm", "finish", "--stack", "lab", "--yes")
+    assert (code == 1, "again to resume" in err, delete.await_count == 2, err.count("was deleted") == 1) == (stops,) * 4
+    assert all(call.args[1] for call in delete.await_args_list), "without its UID, a newer object would be deleted"
+
+
+async def test_secrets_on_every_page_are_rewritten_before_the_key_is_recorded():
+    async def get(_, **query):
+        name, token = {None: ("a", "next"), "next": ("b", "")}[query.get("continue")]
+        return {"items": [{"metadata": {"namespace": "shop", "name": name}}], "metadata": {"continue": token}}
+
+    deleted = KubernetesError("cp-1", 404, "not found", "NotFound")
+    api = Mock(get=get, merge=AsyncMock(side_effect=[deleted, None, None]))
+    await rewrite_secrets(api, "key")
+    assert [call.args[0].rpartition("/")[2] for call in api.merge.await_args_list] == ["a", "b", "kube-system"]
+
+
+def test_control_planes_with_different_aescbc_keys_disagree():
+    first, second = (f"{UNENCRYPTED}  aescbcEncryptionSecret: {key}\n" for key in ("aaaa", "bbbb"))
+    assert fingerprint([first, first]) and fingerprint([first, second]) is None
+
+
+def test_search_for_keys_passes_hidden_folders_broken_links_and_other_files(bundle, tmp_path):
+    for name in ("pki/ca.key", "pki/ca.txt", ".cache/ca.key"):
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(bundle.k8s.key)
+    (tmp_path / "gone.key").symlink_to("nowhere")
+    (tmp_path / "slides.key").write_bytes(b"PK\xff\xfe")
+    assert [path for path, _ in find_key_copies([tmp_path, tmp_path / "pki"], bundle)] == [tmp_path / "pki/ca.key"]

@@ -68,3 +68,9 @@ def test_control_planes_are_queried_at_their_deployed_addresses(confirmation):
 
 def test_unreachable_cluster_gets_a_general_warning(confirmation):
     assert confirmation("staging", DOWN, DOWN, DOWN)[1].startswith("Kubernetes could not be queried")
+
+
+def test_volume_without_a_claim_is_listed_too(confirmation):
+    lines = confirmation("staging", {"items": []}, {"items": [{"spec": {"csi": CSI}}]})
+    assert lines[2:-1] == ["  volume 1234 of csi.example.net"]
+    assert Client.get.call_args.args[0]._http.timeout.read == 3, "a dead cluster must not hold up the question"

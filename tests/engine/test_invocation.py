@@ -4,10 +4,11 @@ import subprocess
 from pathlib import Path
 from unittest.mock import Mock
 
+import psutil
 import pytest
 
 from talos_stacks.engine import invocation
-from talos_stacks.engine.flags import flag_names, selects_resources
+from talos_stacks.engine.flags import flag_names, selects_resources, without_flag
 from talos_stacks.engine.invocation import Invocation, invocations, is_partial_update, is_refreshing
 from talos_stacks.engine.stack import PulumiStack
 
@@ -106,3 +107,38 @@ def test_refresh_is_recognized_in_every_form(monkeypatch, options, variable, exp
     command = Invocation(options.split(), None, environment={"PULUMI_OPTION_REFRESH": variable})
     monkeypatch.setattr("talos_stacks.engine.invocation.invocations", lambda _: [command])
     assert is_refreshing("lab") is expected
+
+
+def fake_process(pid, line, **environment):
+    details = {"cwd": None, "environ": environment, "create_time": pid}
+    return Mock(pid=pid, cmdline=line.split, as_dict=lambda _: details)
+
+
+INLINE = "pulumi up --client=a --stack prod"
+
+
+@pytest.mark.parametrize(
+    ("child", "stack", "pids"),
+    [
+        pytest.param(fake_process(2, INLINE), "prod", [1], id="the copy that starts a plugin"),
+        pytest.param(fake_process(2, INLINE, PULUMI_OPTION_TARGET="urn"), "prod", [2], id="below a wrapper"),
+        pytest.param(fake_process(2, "pulumi destroy --stack prod"), "prod", [1], id="no inline program"),
+        pytest.param(fake_process(2, "pulumi up --client=b --stack lab"), None, [1, 2], id="any stack"),
+        pytest.param(Mock(**{"cmdline.side_effect": psutil.AccessDenied}), "prod", [1], id="another user's"),
+    ],
+)
+def test_inline_program_tells_its_command_from_its_other_children(monkeypatch, child, stack, pids):
+    program = Mock(children=lambda **_: [fake_process(1, INLINE), child])
+    monkeypatch.setattr(invocation, "psutil", Mock(Process=lambda: program, Error=psutil.Error))
+    monkeypatch.setattr(invocation, "may_have_children", lambda: True)
+    found = [(command.pid, command.started, command.folder) for command in invocations(stack)]
+    assert found == [(pid, pid, None) for pid in pids]
+
+
+@pytest.mark.parametrize(
+    ("value", "kept"),
+    [(None, "-y --replaced=a"), ("a", "--replace b -y --replace=c --replaced=a")],
+)
+def test_flag_is_removed_in_both_forms_and_only_with_the_given_value(value, kept):
+    words = ["--replace", "a", "--replace", "b", "-y", "--replace=a", "--replace=c", "--replaced=a"]
+    assert without_flag(words, "--replace", value) == kept.split()

@@ -287,3 +287,25 @@ async def test_provider_stops_if_it_cannot_tell_whether_pulumi_destroys(monkeypa
     request, context = ConfigureRequest(urn=PROVIDER["urn"], args={"ca": "certificate"}), AsyncMock()
     await Servicer([], "", Plugin(Mock()), "").Configure(request, context)
     assert invocation.UNKNOWN_COMMAND in context.abort.call_args.args[1]
+
+
+@pytest.mark.parametrize("has_gateway", [True, False])
+def test_check_asks_etcd_only_if_it_needs_no_open_ports(check, pulumi, monkeypatch, has_gateway):
+    monkeypatch.setattr(plain.DestroySnapshot, "of", Mock(return_value=(snapshot := AsyncMock())))
+    pulumi.config["talos-stacks:scalewaySecretKey"] = {"value": "key"}
+    mock_http(monkeypatch, lambda _: httpx.Response(200, json={"gateways": [], "ips": [], "total_count": 0}))
+    assert check(cluster=behind_gateway("scaleway") if has_gateway else small_cluster("proxmox")).snapshot is snapshot
+    snapshot.check.assert_awaited_once_with(can_reach_nodes=not has_gateway)
+
+
+@pytest.mark.parametrize("field", ["parent", "deletedWith", "provider", "replaceWith", "propertyDependencies"])
+def test_protected_resource_keeps_the_cluster_through_any_chain_of_references(check, field):
+    urn = NODE[0]["urn"]
+    references = {"provider": f"{urn}::id", "replaceWith": [urn], "propertyDependencies": {"host": [urn]}}
+    between = {
+        "urn": "urn:pulumi:lab::talos-stacks::a:b:Host::h",
+        "type": "a:b:Host",
+        field: references.get(field, urn),
+    }
+    with pytest.raises(OperationError, match="are protected: Database data"):
+        check("--exclude-protected", between, DATABASE | {"dependencies": [between["urn"]]})

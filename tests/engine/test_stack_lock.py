@@ -28,7 +28,7 @@ def command_lock(fake_backend, tmp_path, monkeypatch):
         credentials=SimpleNamespace(ca=b"ca"),
         require_identities=lambda: None,
     )
-    return lambda: CommandLock(context, executable=fake_backend.stack.executable)
+    return lambda executable=fake_backend.stack.executable: CommandLock(context, executable=executable)
 
 
 @pytest.fixture(params=["running", "killed", "remote"])
@@ -150,3 +150,15 @@ def test_command_does_not_start_if_the_bucket_does_not_list_its_locks(
 def test_attributes_of_a_lock_file_are_no_second_holder(fake_backend):
     fake_backend.lock().with_suffix(".json.attrs").write_text("{}")
     assert len(current_holders(fake_backend.stack)) == 1
+
+
+@pytest.mark.parametrize("has_pulumi", [True, False])
+def test_command_takes_the_lock_with_any_installed_pulumi_and_warns_without_one(
+    fake_backend, command_lock, monkeypatch, capsys, has_pulumi
+):
+    executable = fake_backend.stack.executable if has_pulumi else None
+    monkeypatch.setattr("talos_stacks.engine.cluster.outages.find_tool", lambda _: executable)
+    with command_lock(None).held() as check:
+        check()
+        assert len(fake_backend.locks) == has_pulumi
+    assert ("make sure that trial has no update" in capsys.readouterr().err) is not has_pulumi

@@ -159,3 +159,10 @@ def test_snapshot_of_a_destroy_that_an_update_has_undone_does_not_count(stack, m
     assert_stops(stack, memory)
     stack.drop(tokens.CONFIGURATION_APPLY)
     assert_stops(stack, memory)
+
+
+@pytest.mark.parametrize("fails", [True, False])
+def test_tag_that_cannot_record_the_snapshot_is_only_a_warning(stack, pulumi, fails):
+    if fails:
+        pulumi.errors["tag"] = "error: access denied"
+    assert stack.destroy() and (f"{TAG} cannot be set" in stack.output) is fails, stack.output

@@ -59,3 +59,26 @@ def test_input_that_is_not_known_to_be_public_is_a_secret(name):
     deployment = deployment_with("talos-lifecycle", {})
     (provider,) = with_inputs(deployment, {deployment["resources"][0]["urn"]: {name: "new"}})["resources"]
     assert provider["inputs"] == provider["outputs"] == {name: secret("new")}
+
+
+@pytest.mark.parametrize("login", LOGINS)
+def test_provider_gets_no_credential_of_another_platform(login):
+    package, stored, identity, names = LOGINS[login]
+    state = StateIndex.of_deployment(deployment_with(package, stored))
+    own = replaced_logins(state, StackCredentials({name: SECRETS[name] for name in names}, identity))
+    assert replaced_logins(state, StackCredentials(SECRETS, identity)) == own
+    others = {name: value for name, value in SECRETS.items() if name != names[-1]}
+    assert replaced_logins(state, StackCredentials(others, identity)) == {}
+
+
+@pytest.mark.parametrize(
+    ("stored", "identity"),
+    [
+        pytest.param({}, USER, id="it calls no platform"),
+        pytest.param(CLOUD, {}, id="the user is unknown"),
+        pytest.param({"cloud": json.dumps({"auth_url": ""})}, USER, id="it has no URL"),
+    ],
+)
+def test_lifecycle_provider_gets_a_credential_only_in_place_of_a_whole_login(stored, identity):
+    state = StateIndex.of_deployment(deployment_with("talos-lifecycle", stored))
+    assert replaced_logins(state, StackCredentials(SECRETS, identity)) == {}

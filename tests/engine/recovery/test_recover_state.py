@@ -174,3 +174,34 @@ def test_known_error_of_pulumi_comes_with_its_fix(pulumi, capsys):
     pulumi.errors["export"] = "error: PULUMI_ACCESS_TOKEN must be set for login during non-interactive CLI sessions"
     assert run(pulumi.stack, force=False, restore="") == 1
     assert "talos-stacks pulumi login" in capsys.readouterr().err
+
+
+def test_empty_state_is_recovered_although_its_backups_cannot_be_listed(fake_backend, monkeypatch):
+    fake_backend.resources = []
+    monkeypatch.setattr("talos_stacks.engine.state_store.newest_backups", Mock(side_effect=PulumiError("denied")))
+    (action,) = recover(fake_backend.stack, force=False)
+    assert "may have backups: denied" in action
+
+
+def test_update_that_starts_while_the_orphans_are_deleted_keeps_its_lock_and_the_operations(pulumi):
+    pulumi.pending = operations = [{"type": "creating", "resource": entry("own:index:Record")}]
+    pulumi.before["refresh"] = [lambda: pulumi.lock(hostname="elsewhere")]
+    with pytest.raises(PulumiError, match="another update of trial has just started"):
+        recover(pulumi.stack, force=True)
+    assert (pulumi.pending, len(pulumi.locks)) == (operations, 1)
+
+
+@pytest.mark.parametrize("force", [True, False])
+def test_advice_for_a_silent_platform_has_force_only_if_the_command_had_it(pulumi, monkeypatch, force):
+    problem = Mock(is_denied=False)
+    monkeypatch.setattr("talos_stacks.engine.pending_operations.find_credential_problem", lambda _: problem)
+    pulumi.pending = [{"type": "creating", "resource": vm(2)}]
+    with pytest.raises(PulumiError, match="--leave-orphans") as raised:
+        recover(pulumi.stack, force=force)
+    assert ("--force" in str(raised.value)) is force
+
+
+def test_orphan_is_left_to_the_user_if_the_config_has_no_credential(pulumi):
+    volume = entry("scaleway:block/volume:Volume", inputs={"tags": ["talos-stacks"]})
+    pulumi.pending = [{"type": "creating", "resource": volume}]
+    assert "may exist without being in the state" in recover(pulumi.stack, force=False)[1] and not pulumi.pending

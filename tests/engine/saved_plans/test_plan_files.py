@@ -7,6 +7,7 @@ import pytest
 from talos_stacks.core import tokens
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.engine.saved_plans import enforcing_options, require_fresh, saving_plan
+from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.state.report import ProgramReport
 from tests.cli.memory_pulumi import ROOT
 from tests.cli.updates import step
@@ -96,3 +97,14 @@ def test_plan_is_compared_with_its_project_from_any_folder(pulumi, tmp_path_fact
 def test_other_file_is_left_for_pulumi_to_judge(fake_backend, text):
     FILE.write_text(text)
     assert enforcing_options(fake_backend.stack, FILE, [], {}) == ["--plan", str(FILE)]
+
+
+@with_steps
+def test_stack_without_a_folder_is_held_to_the_patches_of_the_current_project(pulumi):
+    pulumi.stack = PulumiStack(pulumi.stack.executable, pulumi.stack.name)
+    save_plan(pulumi)
+    Path("patches/new.yaml").touch()
+    with pytest.raises(PulumiError, match=r"patches/new\.yaml changed"):
+        require_fresh(pulumi.stack, FILE)
+    with pytest.raises(PulumiError, match="a file in patches/ differs"):
+        enforcing_options(pulumi.stack, FILE, [], {})

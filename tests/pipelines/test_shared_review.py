@@ -1,0 +1,78 @@
+"""How a request's shared files are judged if Git's tree and the checkout differ. test_take.py uses real commits."""
+
+import pytest
+
+from talos_stacks.engine.pull_request.guard import accepted_changes, render_stacks
+from talos_stacks.engine.pull_request.inputs import Link
+from talos_stacks.findings import FindingsError
+from talos_stacks.topology.stackfile import StackFileError
+
+FILE = "Pulumi.prod.yaml"
+BASE = b"versions: { talos: v1.13.8 }\n"
+
+
+def extending(names, own=""):
+    return f"config:\n  talos-stacks:cluster:\n    extends: [{names}]\n    {own}\n".encode()
+
+
+TARGET = {FILE: extending("base.yaml"), "base.yaml": BASE}
+
+
+@pytest.fixture
+def project(tmp_path):
+    (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
+    for name, content in TARGET.items():
+        (tmp_path / name).write_bytes(content)
+    return tmp_path
+
+
+@pytest.mark.parametrize(
+    ("files", "fact"), [({}, "commit it"), ({"base.yaml": Link("other.yaml")}, "follows a link")], ids=["gone", "link"]
+)
+def test_request_cannot_remove_or_link_a_file_that_a_stack_extends(project, files, fact):
+    with pytest.raises(StackFileError, match=fact):
+        accepted_changes(project, TARGET, {FILE: TARGET[FILE], **files})
+
+
+def test_file_in_a_submodule_is_read_from_the_checkout(project):
+    assert accepted_changes(project, {FILE: TARGET[FILE]}, {FILE: TARGET[FILE]}) == {}
+
+
+def test_new_file_is_not_written_through_a_link_in_the_checkout(project):
+    (project / "shared").symlink_to("pipelines")
+    with pytest.raises(StackFileError, match="follows a link"):
+        accepted_changes(project, TARGET, TARGET | {FILE: extending("shared/a.yaml"), "shared/a.yaml": BASE})
+
+
+def test_new_file_below_a_regular_file_needs_review(project):
+    (project / "run").touch()
+    with pytest.raises(FindingsError, match="no stack extends yet"):
+        accepted_changes(project, TARGET, TARGET | {FILE: extending("run/a.yaml"), "run/a.yaml": BASE})
+
+
+def test_stack_that_the_target_has_broken_stops_only_a_request_that_changes_it(project):
+    target = TARGET | {"Pulumi.broken.yaml": extending("missing.yaml")}
+    assert accepted_changes(project, target, target | {"patches/all/70-a.yaml": b""}) == {"patches/all/70-a.yaml": b""}
+    with pytest.raises(StackFileError, match=r"missing\.yaml"):
+        accepted_changes(project, target, target | {"Pulumi.broken.yaml": extending("base.yaml", "name: other")})
+
+
+def test_linked_stack_file_without_a_target_stops_no_request(project):
+    (project / "Pulumi.gone.yaml").symlink_to("stacks/gone")
+    target = TARGET | {"Pulumi.gone.yaml": Link("stacks/gone")}
+    assert accepted_changes(project, target, target) == {}
+
+
+def test_ambiguous_value_is_reported_only_if_the_request_adds_it_or_changes_its_stack(project):
+    stack = extending("base.yaml", "data: { mode: 0644 }")
+    target = TARGET | {FILE: stack}
+    assert accepted_changes(project, target, target) == {}
+    for change, fact in (({FILE: stack + b"# a comment\n"}, "mode"), ({"base.yaml": b"data: { mask: 022 }"}, "mask")):
+        with pytest.raises(FindingsError, match=fact):
+            accepted_changes(project, target, target | change)
+
+
+def test_stack_without_a_cluster_may_have_one_in_its_program_unless_it_has_a_foundation(project):
+    (project / FILE).write_text("config: {}\n")
+    (project / "Pulumi.base.yaml").write_text("config:\n  talos-stacks:foundation: { name: base }\n")
+    assert render_stacks(project) == {"prod": []}
