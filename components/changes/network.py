@@ -183,8 +183,6 @@ def check_gateway_certificates(change: StackChange) -> Iterator[Finding]:
     platform = change.topology.platform
     if not platform.port_forward_mode:
         return
-    if change.topology.remote_access.kubernetes_url:  # It takes the place of the forwards.
-        return
     gateway, *floating = platform.gateway_addresses
     running = (change.state.joined & change.state.configured) - {node.name for node in change.topology.held}
     configs = [old for old, _ in change.existing_nodes if old.name in running]
