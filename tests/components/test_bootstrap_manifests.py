@@ -98,3 +98,13 @@ def test_handover_to_the_successor_of_the_only_control_plane_must_keep_every_obj
     assert errors(text) == []
     (dropped,) = errors(text.replace("kind: RuntimeClass", "kind: Older"))
     assert "would be deleted" in dropped
+
+
+def test_held_control_plane_allows_a_handover_that_has_left_its_config():
+    def without_folder(text):
+        return text.replace(FOLDER, "another")
+
+    assert handover_errors(without_folder, hold=True, secret_origins={"a/b": f"{FOLDER}-kata"}) == [
+        f"manifests.bootstrapOnly: hands over {FOLDER}-kata without some deployed objects, which would be deleted; undo"
+        " the change of the chart or folder, and make it after this update"
+    ]

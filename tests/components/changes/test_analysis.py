@@ -2,20 +2,27 @@
 
 from dataclasses import replace
 
+import pytest
+from talos_stacks.components.changes.operations import effective_deadline, irreversible_steps
+
+from talos_stacks.lifecycle.rollout.order import STOP_AFTER
+from talos_stacks.machineconfig import PlanError
 from talos_stacks.state.deployed import DeployedState
+from tests.components.changes.small_stacks import HOLD, Small, assert_reports
 from tests.components.changes.support import (
     change_of,
     combined,
     edit_node,
     errors,
     errors_for,
+    notes,
     unchanged,
     versions,
     warnings,
     warnings_for,
     without,
 )
-from tests.versions import PREVIOUS_CONTRACT, PREVIOUS_KUBERNETES
+from tests.versions import CONTRACT_1_14, PREVIOUS_CONTRACT, PREVIOUS_KUBERNETES, TALOS
 
 
 def test_unchanged_stack_file_has_no_errors_or_warnings():
@@ -57,3 +64,26 @@ def test_all_errors_are_reported_at_once():
         "versions.contract",
         "versions.kubernetes",
     ]
+
+
+def test_rules_that_need_no_config_still_report_if_none_can_be_built(between, tmp_path, monkeypatch):
+    monkeypatch.setattr("talos_stacks.components.runtime.registry._BY_MONITOR", {})
+    monkeypatch.setattr("pulumi.log.warn", lambda _: None)
+    monkeypatch.setenv(STOP_AFTER, "1h")
+    old = Small("cp1 cp2 cp3 w1", {"versions": CONTRACT_1_14})
+    keys = {"versions": CONTRACT_1_14 | {"talos": TALOS}, "secrets": {"importFrom": "secrets.yaml"}}
+
+    def with_invalid_patch(**nodes):
+        stack = Small("cp1 cp2 cp3 cp4 w1", keys, {"all/70-x.yaml": "machine: {unheard: a}"}, cp2=HOLD, **nodes)
+        with pytest.raises(PlanError) as caught:
+            stack.plan(tmp_path)
+        return replace(between(old, old), plan=caught.value.plan)
+
+    change = with_invalid_patch(cp4={"customLinks": True})
+    assert [change.render_text(node) for node in change.topology.nodes] == [""] * 5
+    assert errors(change) == warnings(change) == []
+    assert_reports(notes(change), f"to {TALOS} on cp1, cp3 and w1:", "cp2 is held")
+    assert irreversible_steps(change, ()) == ["Talos upgrade"] and effective_deadline(change)
+    moved = with_invalid_patch(w1={"address": "10.30.0.29"})
+    assert_reports(errors(moved), "a move cannot share an update with the node's Talos upgrade")
+    assert warnings(moved) == []

@@ -3,10 +3,13 @@
 from dataclasses import replace
 
 import pytest
+from talos_stacks.components.changes.analysis import next_record
 from talos_stacks.components.changes.change import Observations, StackChange
+from talos_stacks.components.changes.read_once import check_breaking_changes
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.update_records import BegunUpdate, ChangeRecord, Targets
+from tests.components.changes.small_stacks import HOLD, RETIRE, Small, assert_reports, waivers
 from tests.components.changes.support import (
     PLATFORM,
     ROOT,
@@ -122,3 +125,64 @@ def test_volume_cannot_move_away_from_its_data(patches, new):
     error, *_ = errors(change_of(deployed=deployed, patches=patches))
     assert error.startswith("patches/worker/70-own.yaml:") and "(lab-worker-01, lab-worker-02): UserVolume" in error
     assert "the data does not move" in error
+
+
+def with_volume(names, serial, keys=frozendict(), **nodes):
+    return Small(names, keys, {"controlplane/70-own.yaml": volume(serial)}, **nodes)
+
+
+def test_successor_has_its_own_volumes_and_a_held_node_keeps_them(between):
+    old = with_volume("cp1", "S1")
+    assert_reports(check_breaking_changes(between(old, with_volume("cp1 cp2", "S2", cp1=RETIRE))))
+    assert_reports(check_breaking_changes(between(old, with_volume("cp1", "S2", cp1=HOLD))))
+
+
+def test_revert_of_a_volume_does_not_open_a_way_forward(between):
+    first, second = with_volume("cp1", "S1"), with_volume("cp1", "S2")
+    record = next_record(between(first, second))
+    revert = between(second, first, record=record)
+    assert errors(revert) == []
+    assert_reports(errors(between(first, second, record=next_record(revert))), "the data does not move")
+
+
+def test_volume_that_was_reported_as_unharmed_leaves_no_way_back(between):
+    change = between(with_volume("cp1", "S1"), with_volume("cp1", "S2"))
+    assert next_record(replace(change, observed=Observations(harmless_volumes={("cp1", "own")}))).earlier == {}
+
+
+def with_other_value(change, *field):
+    """Return the change in which the control plane gets another value for a secret."""
+    old = change.state.nodes["cp1"]
+    value = str(old.configuration.find(*field))
+    text = old.text.replace(value, ("B" if value[0] == "A" else "A") + value[1:])
+    return replace(change, observed=Observations(configs_with_secrets={"cp1": text}))
+
+
+@pytest.mark.parametrize(("rotations", "error"), [({"talos": 1}, ""), ({"token": 1}, "rotate-ca talos")])
+def test_other_ca_is_accepted_only_from_its_rotation(between, rotations, error):
+    change = between(Small("cp1"), Small("cp1", {"secrets.rotations": rotations}))
+    assert_reports(check_breaking_changes(with_other_value(change, "machine", "ca", "key")), error)
+
+
+@pytest.mark.parametrize(("has_arrived", "error"), [(True, ""), (False, "cannot discover each other")])
+def test_unrecorded_secret_can_be_reverted_on_the_node_that_got_it(between, has_arrived, error):
+    change = between(Small(), Small())
+    target = change.state.nodes["cp1"].text if has_arrived else "another config"
+    change = with_state(change, begun=BegunUpdate({"cp1": Targets([target])}, is_unfinished=True))
+    assert_reports(check_breaking_changes(with_other_value(change, "cluster", "secret")), error)
+
+
+def test_third_domain_is_no_revert_of_an_unfinished_change(between):
+    first, second, third = (Small(keys={"network.dnsDomain": f"{name}.internal"}) for name in ("a", "b", "c"))
+    changed = between(second, second).state.nodes["cp1"]
+    nodes = {**between(first, first).state.nodes, "cp1": changed}
+    begun = BegunUpdate({"cp1": Targets([changed.text])}, is_unfinished=True)
+    (error,) = check_breaking_changes(between(first, third, nodes=nodes, begun=begun))
+    assert error.location.nodes == ("cp1", "w1")
+
+
+def test_domain_of_a_patch_is_reported_at_that_patch(between):
+    patch = {"all/70-domain.yaml": "cluster: {network: {dnsDomain: corp.internal}}"}
+    keys = {"versions": CONTRACT_1_13}
+    change = between(Small("cp1", keys), Small("cp1", keys | waivers("topology-owned"), patch))
+    assert_reports(check_breaking_changes(change), "patches/all/70-domain.yaml:1")

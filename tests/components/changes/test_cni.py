@@ -6,13 +6,16 @@ from dataclasses import replace
 import pytest
 import yaml
 from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.cni import check_cni_change, check_ports_in_use
 
 from talos_stacks.clients.talos.machine_config import declared, settings_digest
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.charts import with_header
 from talos_stacks.state import StateResource
+from talos_stacks.state.deployed import InstalledTalos
 from talos_stacks.topology import load
 from tests.components.changes.forms import FORMS, cluster
+from tests.components.changes.small_stacks import assert_reports
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, notes, read_state, warnings
 from tests.versions import CONTRACT, CONTRACT_1_12
 
@@ -272,3 +275,51 @@ def test_bootstrap_only_chart_beside_flannel_warns_but_blocks_no_update(plan):
 def test_add_on_that_is_no_primary_cni_is_accepted_beside_flannel(plan, chart):
     new = plan(chart=chart)
     assert second_cnis(new) == errors(change(plan(), new)) == []
+
+
+def test_removal_of_cilium_is_one_error_and_not_a_closed_port_too(plan):
+    assert "deletes Cilium" in rejection(plan(FIREWALL, chart=cilium()), plan(FIREWALL))
+
+
+def test_handover_that_closes_a_port_is_no_revert(plan):
+    old = plan(FIREWALL, chart=cilium(tunnel_protocol="geneve"))
+    new = plan(FIREWALL | {"manifests.bootstrapOnly": ["network"]}, chart=cilium())
+    assert_reports(check_ports_in_use(change(old, new, manifests_resource=last_sync(old))), "closes 6081/udp")
+
+
+def test_second_cni_is_rejected_but_the_first_is_not(plan):
+    other = f"cluster: {{inlineManifests: [{{name: a, contents: {json.dumps(CALICO)}}}]}}"
+    chart = agent("canal")
+    old = plan(NONE, form="fields", patch=other)
+    assert "installs Canal" in rejection(old, plan(NONE, form="fields", patch=other, chart=chart))
+    with_proxy = NONE | {"network.kubeProxy": True}
+    assert errors(change(plan(with_proxy), plan(with_proxy, chart=chart))) == []
+
+
+@pytest.mark.parametrize(
+    ("releases", "action"), [({}, "deletes"), ({"cp": InstalledTalos(CONTRACT_1_12["talos"], "")}, "abandons")]
+)
+def test_flannel_is_deleted_unless_the_running_talos_keeps_no_inventory(plan, releases, action):
+    assert_reports(check_cni_change(change(plan(), plan(NONE), releases=releases)), f"{action} Talos's Flannel")
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (
+            "network: {cni: {name: custom, urls: ['https://example.net/calico.yaml']}}",
+            'extraManifests: [{{ secret("a") | flow }}]',
+        ),
+        ("extraManifests: ['https://example.net/calico.yaml']", "extraManifests: ['https://example.net/other.yaml']"),
+        (
+            f"inlineManifests: [{{name: a, contents: {json.dumps(CALICO)}}}]",
+            "inlineManifests: [{name: a, contents: "
+            + json.dumps(agent("canal", "TOKEN")).replace("TOKEN", "{{ secret('a') }}")
+            + "}]",
+        ),
+    ],
+    ids=["secret in another field", "other URL", "other CNI beside a secret"],
+)
+def test_other_manifest_does_not_hide_the_removal_of_a_cni(plan, old, new):
+    old, new = (plan(NONE, patch=f"cluster:\n  {value}", form="fields") for value in (old, new))
+    assert "deletes Calico" in rejection(old, new)

@@ -1,10 +1,13 @@
 """Changing the contract of a running cluster."""
 
 import pytest
+from talos_stacks.components.changes.talos_version import check_contract_support
 
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
 from talos_stacks.machinery.releases.versions import Contract
+from talos_stacks.state.deployed import InstalledTalos
 from talos_stacks.topology.contract_raise import raise_record
+from tests.components.changes.small_stacks import Small, assert_reports
 from tests.components.changes.support import Edit, combined, errors_for, lab_plan, notes_for, versions
 from tests.versions import CONTRACT, PREVIOUS_CONTRACT, PREVIOUS_TALOS
 
@@ -59,3 +62,10 @@ def test_raise_can_be_undone_only_while_a_node_has_the_old_format(old: str, new:
     assert errors_for(undo, deployed=lab_plan(undo), contract=new) == []
     (error,) = errors_for(undo, deployed=lab_plan(versions(talos="v1.15.0", contract=new)))
     assert "a contract cannot be lowered" in error
+
+
+@pytest.mark.parametrize(("releases", "error"), [({}, "does not run on cp1"), ({"cp1": InstalledTalos("", "")}, "")])
+def test_without_a_release_the_installer_says_which_talos_runs(between, releases, error) -> None:
+    old = Small("cp1", {"versions.contract": PREVIOUS_CONTRACT, "versions.talos": PREVIOUS_TALOS})
+    new = Small("cp1", {"versions.contractProof": raise_record("small", Contract(1, OLD), Contract(1, NEW))})
+    assert_reports(check_contract_support(between(old, new, releases=releases)), error)

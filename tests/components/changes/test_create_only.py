@@ -4,11 +4,13 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from talos_stacks.components.changes.read_once import check_bootstrap_node, check_imported_secrets
 
 from talos_stacks.machinery import GenerateArgs, generate_configuration, generate_secrets
 from talos_stacks.machinery.secrets import write_secrets_yaml
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
 from talos_stacks.state.deployed import AppliedConfig
+from tests.components.changes.small_stacks import Small, assert_reports
 from tests.components.changes.support import Edit, change_of, lab_plan, notes, warnings, warnings_for
 from tests.migration.kubeadm.fake_pki import TOKEN, pki, write
 from tests.versions import CONTRACT
@@ -79,3 +81,26 @@ def test_different_architecture_warns_that_it_has_no_effect():
         "architecture: arm64 is not the architecture that the nodes were installed for (amd64), and has no effect on"
         " them; restore amd64"
     ]
+
+
+@pytest.mark.parametrize(
+    ("state", "warning"),
+    [({}, "pass None, or the cluster's own PKI"), ({"nodes": {}}, ""), ({"started_rotations": {"talos": 1}}, "")],
+    ids=["running", "no config", "rotated"],
+)
+def test_other_pki_of_a_program_warns_if_the_state_has_the_first_cas(between, state, warning):
+    source = SecretsSource(Path("pki"), ca_certificates=frozenset({"another"}))
+    assert_reports(check_imported_secrets(replace(between(Small(), Small(), **state), secrets_source=source)), warning)
+
+
+@pytest.mark.parametrize(
+    ("new", "state", "warning"),
+    [
+        (Small("cp1 cp2", {"bootstrapNode": "cp2"}), {}, "already bootstrapped on 10.30.0.11"),
+        (Small("cp1 cp2", {"bootstrapNode": "cp2"}), {"bootstrap_address": ""}, ""),
+        (Small("cp1", {"bootstrapNode": "cp1"}, cp1={"address": "10.30.0.19"}), {}, ""),
+    ],
+    ids=["new node", "never bootstrapped", "moves"],
+)
+def test_bootstrap_node_is_compared_at_its_deployed_address(between, new, state, warning):
+    assert_reports(check_bootstrap_node(between(Small("cp1"), new, **state)), warning)

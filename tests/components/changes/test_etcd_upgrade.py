@@ -6,9 +6,15 @@ Talos 1.14 raised etcd from v3.6 to v3.7, so the tests of that step name both re
 from dataclasses import replace
 
 import pytest
+from talos_stacks.components.changes.kubernetes_version import (
+    check_etcd_arguments,
+    check_etcd_patch_release,
+    check_etcd_steps,
+)
 
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, ETCD
 from talos_stacks.state.deployed import InstalledTalos
+from tests.components.changes.small_stacks import RETIRE, Small, assert_reports, waivers
 from tests.components.changes.support import (
     change_of,
     combined,
@@ -118,3 +124,63 @@ def test_successor_of_the_only_control_plane_must_be_able_to_join(is_older):
     old, new = (TALOS_1_14, TALOS_1_13) if is_older else (TALOS_1_13, TALOS_1_14)
     found = errors_for(combined(successor, new), deployed=lab_plan(combined(single, old)))
     assert ["gives next etcd v3.6, which is older" in error for error in found] == [True] * is_older
+
+
+BY_DIGEST = f"@sha256:{'0' * 64}"
+OWN_INSTALLER = {"all/70-own.yaml": "machine: {install: {image: 'registry.example.net/talos:v1.14.1'}}"}
+
+
+def on_talos(talos, image="", names="cp1", folder="controlplane", **nodes):
+    """Return a stack whose patch in ``folder`` may pin etcd to a tag or a digest."""
+    patches = (
+        {f"{folder}/70-etcd.yaml": f"cluster: {{etcd: {{image: 'registry.k8s.io/etcd{image}'}}}}"} if image else {}
+    )
+    return Small(names, {"versions": CONTRACT_1_13 | {"talos": talos}}, patches, **nodes)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "error"),
+    [
+        (on_talos("v1.14.1", ":v3.6.10"), on_talos("v1.14.1"), "set the etcd image to v3.6.11 or later first"),
+        (on_talos("v1.14.1", ":v3.6.11"), on_talos("v1.14.1"), ""),
+        (on_talos("v1.14.1", ":v3.6.10"), on_talos("v1.14.1", ":v3.6.11"), ""),
+        (on_talos("v1.14.1", ":v3.6.10"), on_talos("v1.14.1", BY_DIGEST), ""),
+        (on_talos("v1.13.1"), on_talos("v1.14.1"), ""),
+    ],
+    ids=["too old", "first safe image", "repair", "unknown target", "first safe Talos"],
+)
+def test_next_minor_version_of_etcd_needs_a_safe_patch_release(between, old, new, error):
+    assert_reports(check_etcd_patch_release(between(old, new)), error)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "error"),
+    [
+        (on_talos("v1.14.1", ":v3.6.12"), on_talos("v1.14.1"), ""),
+        (on_talos("v1.14.1", BY_DIGEST), on_talos("v1.14.1", ":v3.6.12"), ""),
+        (
+            on_talos("v1.14.1", BY_DIGEST, "cp1 cp2 cp3", folder="node/cp1"),
+            on_talos("v1.13.9", BY_DIGEST, "cp1 cp2 cp3", folder="node/cp1"),
+            "",
+        ),
+        (on_talos("v1.14.1"), on_talos("v1.14.1", BY_DIGEST, "cp1 cp2", folder="node/cp2"), ""),
+        (on_talos("v1.14.1"), Small("cp1", {"versions": CONTRACT_1_13, **waivers("installer")}, OWN_INSTALLER), ""),
+        (
+            Small(keys={"versions": CONTRACT_1_13, "images.next": {"talos": "v1.14.1"}}, cp1={"image": "next"}),
+            on_talos("v1.13.9", "", "cp1 cp2 w1 w2", cp1=RETIRE, w1=RETIRE, w2=RETIRE),
+            "gives cp2 etcd v3.6, which is older",
+        ),
+    ],
+    ids=["next minor", "unknown", "one unknown", "unknown joins", "not upgraded", "workers retire too"],
+)
+def test_step_of_etcd_is_judged_if_the_versions_of_all_members_are_known(between, old, new, error):
+    assert_reports(check_etcd_steps(between(old, new)), error)
+
+
+def test_flag_that_no_known_etcd_has_does_not_block_the_talos_upgrade(between):
+    change = between(on_talos("v1.13.9"), on_talos("v1.14.1"))
+    applied = change.state.nodes["cp1"]
+    assert "    etcd:\n" in applied.text
+    text = applied.text.replace("    etcd:\n", "    etcd:\n        extraArgs: {unheard: a}\n")
+    change.state.nodes["cp1"] = replace(applied, text=text)
+    assert_reports(check_etcd_arguments(change))

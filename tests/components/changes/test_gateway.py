@@ -4,8 +4,10 @@ from typing import Any
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.network import check_gateway_certificates
 
 from talos_stacks.machineconfig import Plan, make_plan
+from tests.components.changes.small_stacks import HOLD, Small, assert_reports
 from tests.components.changes.support import PLATFORM, ROOT, deployed_resources, errors, read_state
 from tests.e2e.support.small import small_cluster
 
@@ -54,3 +56,19 @@ def test_floating_address_is_used_only_after_the_certificates_have_it() -> None:
     (error,) = errors_between(plan(FIRST), wanted)
     assert error.startswith(f"platform.floatingAddress: {SECOND} is not in the certificates of small-controlplane yet")
     assert errors_between(plan(FIRST, names=(SECOND,)), wanted) == []
+
+
+FORWARDS = {
+    "firewall": {"talosApi": "198.51.100.7/32", "kubernetesApi": "198.51.100.7/32"},
+    "platform.gateway": {"address": FIRST},
+    "platform.talosApi": {"open": True},
+}
+
+
+@pytest.mark.parametrize(
+    ("worker", "state"), [(HOLD, {}), ({}, {"reset_nodes": {"w1"}}), ({}, {"replaced_nodes": {"w1"}})]
+)
+def test_node_that_gets_no_call_with_its_certificate_needs_no_name_in_it(between, worker, state) -> None:
+    new = Small(keys=FORWARDS | {"platform.floatingAddress": SECOND}, kind="openstack", w1=worker)
+    change = between(Small(kind="openstack"), new, **state)
+    assert_reports(check_gateway_certificates(change), f"{FIRST} is not in the certificates of cp1 yet")

@@ -4,15 +4,18 @@ from dataclasses import replace
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.operations import irreversible_steps
+from talos_stacks.components.changes.operations import ClusterUrns, irreversible_steps, pending_operations
 
+from talos_stacks.core import tokens
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, ETCD
+from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
+from tests.components.changes.small_stacks import HOLD, RETIRE, THREE, Small
 from tests.components.changes.support import PLATFORM, change_of, edit_node, unchanged, versions
 from tests.documents import document
 from tests.topology.stacks import valid
-from tests.versions import NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT
+from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT
 
 
 @pytest.mark.parametrize(
@@ -52,3 +55,51 @@ def test_replacement_is_a_step_only_for_a_control_plane_that_has_data():
 def test_migration_is_a_step_before_the_stack_has_a_state(tmp_path):
     plan = make_plan(valid("kubeadm"), patches=tmp_path)
     assert irreversible_steps(StackChange(DeployedState(), plan, PLATFORM), ()) == ["migration"]
+
+
+UPGRADES = {"versions.talos": NEXT_TALOS_PATCH, "versions.kubernetes": NEXT_KUBERNETES_PATCH}
+MIRRORED = {"kubernetes": {"cp1": {"kube-apiserver": f"mirror.example.net/kube-apiserver:{KUBERNETES}"}}}
+CLUSTER = f"urn:pulumi:lab::talos-stacks::{tokens.CLUSTER}::small"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "state"),
+    [
+        (Small(THREE), Small(THREE, cp3=RETIRE), {"memberships": {"cp1", "cp2", "w1"}}),
+        (Small(), Small(keys={"versions.talos": NEXT_TALOS_PATCH}, cp1=HOLD), {}),
+        (Small(), Small(keys=UPGRADES), {"replaced_nodes": {"cp1"}}),
+        (Small(), Small(), MIRRORED),
+    ],
+    ids=["retired", "held", "erased", "other registry"],
+)
+def test_change_that_reaches_no_data_of_etcd_is_no_step(between, old, new, state):
+    assert irreversible_steps(between(old, new, **state), ()) == []
+
+
+@pytest.mark.parametrize(
+    ("new", "state", "descriptions"),
+    [
+        (Small(keys={"versions.talos": NEXT_TALOS_PATCH}, w1=HOLD), {}, ["the Talos upgrade of cp1"]),
+        (Small(), MIRRORED, []),
+        (Small("cp1 w1 w2"), {}, ["the addition of w2"]),
+    ],
+    ids=["held", "other registry", "new"],
+)
+def test_operations_are_only_those_that_the_update_makes(between, new, state, descriptions):
+    operations = pending_operations(
+        between(Small(), new, **state), ClusterUrns(CLUSTER, StateIndex(), "bare-metal"), ()
+    )
+    assert [operation.description for operation in operations] == descriptions
+
+
+def test_port_of_a_machine_belongs_to_its_node():
+    ports = [
+        {
+            "urn": f"{CLUSTER}-port-{name}",
+            "type": "port",
+            "parent": f"urn:pulumi:lab::p::talos-stacks:openstack:Node::{name}",
+        }
+        for name in ("w1", "w2")
+    ]
+    urns = ClusterUrns(CLUSTER, StateIndex(ports), "openstack").of_node("w1")
+    assert [port["urn"] in urns for port in ports] == [True, False]

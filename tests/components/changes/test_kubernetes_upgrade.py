@@ -1,8 +1,10 @@
 """Changing the Kubernetes version of a running cluster."""
 
 import pytest
+from talos_stacks.components.changes.kubernetes_version import check_removed_arguments, describe_upgrade
 
 from talos_stacks.machinery.releases.compatibility import kubernetes_upgrade_path_error
+from tests.components.changes.small_stacks import HOLD, Small, assert_reports, waivers
 from tests.components.changes.support import change_of, errors, errors_for, lab_plan, notes, versions
 from tests.documents import document
 from tests.versions import (
@@ -111,3 +113,30 @@ def test_tag_with_a_suffix_counts_as_its_version(suffix):
     (error,) = errors(change)
     assert f"more than one minor version above {OLDER}{suffix}" in error
     assert "cannot skip" in kubernetes_upgrade_path_error(f"{OLDER}{suffix}", f"{KUBERNETES}{suffix}")
+
+
+def kubelet(version, *checks, **values):
+    """Return a stack whose kubelets have these values."""
+    keys = {"versions.kubernetes": version, **waivers(*checks)}
+    return Small("cp1", keys, {"all/70-kubelet.yaml": document("KubeletConfig", **values)})
+
+
+@pytest.mark.parametrize(
+    ("reference", "error"), [(":v1.35.2", ""), (":v1.36.0", "HonorPVReclaimPolicy")], ids=["earlier", "same"]
+)
+def test_removed_gate_may_stay_only_in_a_component_that_is_pinned_to_an_earlier_version(between, reference, error):
+    old = kubelet("v1.35.2", extraArgs={"feature-gates": GATE})
+    new = kubelet("v1.36.1", "topology-owned", image=f"ghcr.io/siderolabs/kubelet{reference}")
+    assert_reports(check_removed_arguments(between(old, new)), error)
+
+
+def test_arguments_are_judged_only_for_a_new_minor_version(between):
+    old = kubelet("v1.35.2", extraArgs={"feature-gates": GATE})
+    images = {"cp1": {"kubelet": "ghcr.io/siderolabs/kubelet:v1.36.0"}}
+    assert_reports(check_removed_arguments(between(old, kubelet("v1.36.1", extraArgs={"v": "2"}), kubernetes=images)))
+
+
+def test_note_leaves_out_a_held_node_and_counts_the_batches(between):
+    names, keys = "cp1 cp2 w1 w2 w3", {"versions.kubernetes": NEXT_KUBERNETES_PATCH, "rollout.workersAtOnce": 3}
+    (note,) = describe_upgrade(between(Small(names), Small(names, keys, cp1=HOLD)))
+    assert "kube-proxy on cp2, one component" in note and "4 kubelets on cp2, w1, w2 and w3, in 2 batches" in note

@@ -4,8 +4,16 @@ from types import SimpleNamespace
 
 import pulumi
 import pytest
-from talos_stacks.components.changes.config_impact import _report_manifests, _report_secrets
+from talos_stacks.components.changes.config_impact import (
+    _report_manifests,
+    _report_secrets,
+    bootstrap_hooks,
+    manifest_hooks,
+    secret_hooks,
+)
 
+from talos_stacks.lifecycle.manifests.spec import UNLISTED
+from tests.components.changes.small_stacks import assert_reports
 from tests.versions import TALOS
 
 CONFIG_MAP = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: hello}\ndata: {a: b}\n"
@@ -93,3 +101,59 @@ async def test_preview_names_the_secrets_that_change_without_their_values(logged
     new = {"secrets": {"app/same": "a", "app/db": pulumi.Output.secret("new"), "app/key": "a"}}
     await _report_secrets(SimpleNamespace(old_inputs=old, new_inputs=new))
     assert logged == ["Secret app/db: changed", "Secret app/key: added"]
+
+
+@pytest.fixture
+def warned(monkeypatch):
+    lines = []
+    monkeypatch.setattr("pulumi.log.warn", lines.append)
+    monkeypatch.setattr("pulumi.resource_hooks.register_resource_hook", lambda _: None)
+    return lines
+
+
+def test_reports_run_in_a_preview_and_never_fail_an_update(warned):
+    for binding in (manifest_hooks(), secret_hooks(is_new_cluster=False), bootstrap_hooks()):
+        (hook,) = binding.before_update
+        assert binding.before_create == [hook] and hook.opts.on_dry_run and hook.opts.ignore_errors
+    assert secret_hooks(is_new_cluster=True).before_create == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "drift", "warning"),
+    [
+        ({}, {}, {"ConfigMap a/b": UNLISTED}, "cp3: a held control plane keeps"),
+        ({}, {}, {"ConfigMap a/b": "is missing"}, ""),
+        ({"talos": "v1.12.4"}, {"manifests": {}}, {}, ""),
+        ({"talos": None}, {"manifests": {}}, {}, ""),
+        ({}, {"manifests": None, "settings": "other"}, {}, ""),
+    ],
+    ids=["unlisted", "other drift", "no inventory", "unknown Talos", "unknown manifests"],
+)
+async def test_held_control_plane_is_named_only_if_the_sync_may_delete(logged, warned, old, new, drift, warning):
+    inputs = {"talos": TALOS, "manifests": {"a": CONFIG_MAP}}
+    (hook,) = manifest_hooks(["cp3"]).before_update
+    await hook(SimpleNamespace(old_inputs=inputs | old, new_inputs=inputs | new, old_outputs={"drift": drift}))
+    assert_reports(warned, warning)
+
+
+async def test_secret_is_reported_as_removed_unless_it_stays_or_is_handed_over(logged):
+    config_map = '[{"kind": "ConfigMap", "metadata": {"name": "key"}}]'
+    old = {"talos": TALOS, "manifests": {"a": "digest"}, "secrets": ["default/key", "default/other"]}
+    new = {"talos": TALOS, "manifests": {}, "secrets": ["default/other"], "released": {"b": config_map}}
+    await _report_manifests(SimpleNamespace(old_inputs=old, new_inputs=new, old_outputs=old))
+    assert_reports(logged, "its objects other than the stack's Secrets", "Secret default/key: removed")
+
+
+@pytest.mark.parametrize(
+    ("old", "is_new", "warning"),
+    [
+        (None, False, "bootstrapOnly: a and b: this cluster is not new"),
+        ({"names": ["a"]}, False, "bootstrapOnly: b: this cluster is not new"),
+        ({"names": ["a", "b"]}, False, ""),
+        (None, True, ""),
+    ],
+)
+async def test_bootstrap_only_entry_warns_once_in_a_cluster_that_is_not_new(warned, old, is_new, warning):
+    (hook,) = bootstrap_hooks().before_update
+    await hook(SimpleNamespace(old_inputs=old, new_inputs={"names": ["a", "b"], "isNew": is_new}))
+    assert_reports(warned, warning)

@@ -4,11 +4,21 @@ from dataclasses import replace
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.migration import (
+    check_control_plane_first,
+    check_versions,
+    describe_point_of_no_return,
+)
+from talos_stacks.components.changes.network import check_addresses
+from talos_stacks.components.changes.operations import ClusterUrns, irreversible_steps, pending_operations
+from talos_stacks.components.changes.quorum import missing_voters, rebootable_members
 
 from talos_stacks.machineconfig import NodeFacts, make_plan
 from talos_stacks.machineconfig.ingress import Ingress
 from talos_stacks.machinery.releases.compatibility import MIGRATION_TALOS
+from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import AppliedConfig, DeployedState, InstalledTalos
+from tests.components.changes.small_stacks import assert_reports
 from tests.components.changes.support import PLATFORM, ROOT, errors, notes, unchanged
 from tests.topology import stacks
 from tests.topology.stacks import valid
@@ -161,3 +171,69 @@ def test_firewall_admits_the_kubeadm_etcd_members():
     topology = migration(up_to="cp-1").topology
     (etcd,) = [rule for rule in Ingress(topology, topology.controlplanes[0]).openings if rule.name == "etcd"]
     assert {str(subnet) for subnet in etcd.subnets} >= {f"192.168.1.{host}/32" for host in (11, 12, 13)}
+
+
+def without_nodes(*gone: str, **state) -> StackChange:
+    """Return a migration without some of its kubeadm and Talos nodes."""
+
+    def edit(cluster):
+        cluster["kubeadm"]["nodes"] = [node for node in cluster["kubeadm"]["nodes"] if node["name"] not in gone]
+        cluster["nodes"] = [node for node in cluster["nodes"] if node["name"] not in gone]
+        for node in cluster["nodes"]:
+            if node.get("replaces") in gone:
+                del node["replaces"]
+
+    return StackChange(DeployedState(**state), make_plan(valid("kubeadm", edit), patches=ROOT / "patches"), PLATFORM)
+
+
+def configs(*names: str) -> dict[str, AppliedConfig]:
+    return {name: AppliedConfig(f"urn::{name}", "", "") for name in names}
+
+
+@pytest.mark.parametrize(
+    ("joined", "removed", "is_migrating"),
+    [
+        (TALOS_NODES, CONTROL_PLANES, False),
+        (TALOS_NODES, {"master-1", "master-2"}, True),
+        (("cp-1", "cp-2", "cp-3"), CONTROL_PLANES, True),
+    ],
+    ids=["complete", "one has yet to leave", "one has yet to join"],
+)
+def test_migration_is_an_operation_until_its_nodes_have_joined_and_left(joined, removed, is_migrating):
+    change = without_nodes("node-1.example.net", nodes=configs(*joined), removed_kubeadm_nodes=removed)
+    (operation,) = pending_operations(change, ClusterUrns("urn", StateIndex(), "bare-metal"), ())
+    assert (operation.description == "the migration from kubeadm") is is_migrating
+    assert irreversible_steps(change, ()) == ["migration"] * is_migrating
+
+
+@pytest.mark.parametrize(("joined", "error"), [("cp-1", ""), ("worker-1", "worker-1 would join first")])
+def test_worker_may_come_first_once_a_talos_control_plane_runs(joined, error):
+    change = without_nodes("master-2", "master-3", "cp-2", "cp-3", nodes=configs(joined))
+    assert_reports(check_control_plane_first(change), error)
+
+
+def test_kubeadm_members_keep_the_quorum_of_two_talos_control_planes():
+    change = migration("cp-1", up_to="cp-2")
+    topology, state = change.topology, replace(change.state, is_bootstrapped=True)
+    assert len(topology.controlplanes) == 2
+    assert rebootable_members(topology, state) == missing_voters(topology, state) == []
+
+
+def test_node_does_not_move_during_a_migration():
+    change = migration("cp-1")
+    state = replace(change.state, is_bootstrapped=True, memberships={"cp-1"}, member_addresses={"cp-1": "192.168.1.99"})
+    assert_reports(check_addresses(replace(change, state=state)), "cannot share an update with a kubeadm migration")
+
+
+def test_release_without_a_version_is_no_upgrade():
+    change = migration("cp-1")
+    change.state.releases["cp-1"] = InstalledTalos("", "")
+    assert_reports(check_versions(change))
+
+
+def test_node_that_replaces_none_has_no_note_and_no_point_of_no_return():
+    assert notes(without_nodes("master-3"))[0] == "cp-1 joins, then master-1 (192.168.1.11) is removed"
+    assert not any(
+        "cp-3" in note or "worker-1" in note for note in notes(without_nodes("master-3", "node-1.example.net"))
+    )
+    assert_reports(describe_point_of_no_return(migration(up_to="worker-1")))

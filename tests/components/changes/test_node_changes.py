@@ -4,9 +4,10 @@ from dataclasses import replace
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
-from talos_stacks.components.changes.nodes import describe_replacement
+from talos_stacks.components.changes.nodes import check_missing_nodes, describe_removals, describe_replacement
 
 from talos_stacks.topology import load
+from tests.components.changes.small_stacks import RETIRE, THREE, Small, assert_reports
 from tests.components.changes.support import (
     PLATFORM,
     VirtualPlatform,
@@ -161,3 +162,42 @@ def test_removal_is_still_described_after_it_failed():
     expected = notes(change)
     del change.state.nodes["lab-controlplane-03"]
     assert notes(change) == expected != []
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "error"),
+    [
+        ("cp1 w1 w2", Small("cp1 w2", w2={"address": "10.30.0.21"}), "w1 (10.30.0.21) is missing, but is a worker"),
+        (THREE, Small("cp1 cp2 w1", w1={"address": "10.30.0.13"}), "is missing, but is one of the 3 control planes"),
+        ("cp1 w1", Small("cp2 w1"), "is the only control plane of this cluster and has all etcd data"),
+        (
+            "cp1 w1",
+            Small("cp2 w1", cp2={"address": "10.30.0.11"}),
+            "add a control plane on another machine, then retire",
+        ),
+        ("cp1 cp2", Small("cp1 cp3", cp3={"address": "10.30.0.12"}), "retire cp2, which erases it, then add cp3"),
+    ],
+    ids=["worker's address", "member's address", "only member", "only member's name", "member's name"],
+)
+def test_missing_node_is_rejected_whatever_takes_its_place(between, old, new, error):
+    assert_reports(check_missing_nodes(between(Small(old), new)), error)
+
+
+def test_rename_that_has_reached_the_machine_needs_no_second_waiver(between):
+    renamed = Small("cp1 w2", w2={"address": "10.30.0.21"})
+    change = between(Small(), renamed)
+    assert_reports(errors(change), "[worker-rename]")
+    nodes = {**change.state.nodes, **between(renamed, renamed).state.nodes}
+    assert_reports(errors(between(Small(), renamed, nodes=nodes)))
+
+
+@pytest.mark.parametrize(
+    ("old", "warning", "note"),
+    [("cp1 w1", "", "w1 (10.30.0.21) is removed at the end"), ("cp1", "w1 is not imported", "")],
+    ids=["configured", "unclaimed"],
+)
+def test_unfinished_import_retires_only_the_nodes_that_it_has_configured(between, old, warning, note):
+    state = {"is_bootstrapped": False, "has_imported_secrets": True, "memberships": frozenset({"cp1", "w1"})}
+    change = between(Small(old), Small(w1=RETIRE), **state)
+    assert_reports(warnings(change), warning)
+    assert_reports(describe_removals(change), note)

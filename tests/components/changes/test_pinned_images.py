@@ -3,8 +3,16 @@
 from pathlib import Path
 
 import pytest
-from talos_stacks.components.changes.kubernetes_version import effective_installer
+from talos_stacks.components.changes.kubernetes_version import (
+    check_own_installers,
+    check_pinned_installers,
+    check_pinned_kubernetes,
+    check_schematic_kept,
+    check_talos_platform_kept,
+    effective_installer,
+)
 
+from tests.components.changes.small_stacks import Small, assert_reports, waivers
 from tests.components.changes.support import (
     Edit,
     change_of,
@@ -18,7 +26,7 @@ from tests.components.changes.support import (
     warnings_for,
 )
 from tests.documents import document
-from tests.versions import NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES, TALOS
+from tests.versions import KUBERNETES, NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES, TALOS
 
 pytestmark = pytest.mark.slow
 
@@ -98,3 +106,45 @@ def test_wrong_talos_platform_is_repaired_as_the_hint_says() -> None:
     repair = combined(on("hcloud"), image(installerName="hcloud-installer"))
     assert errors(change_of(repair)) == []
     assert errors(change_of(combined(on("hcloud"), image()), deployed=lab_plan(repair))) == []
+
+
+OWN = {"installer": "registry.example.net/talos"}
+
+
+def with_pin(pinned: str = INSTALLER, **settings: object) -> Small:
+    """Return a stack whose patch pins the installer, and whose default image has these settings."""
+    patches = {"all/70-own.yaml.j2": PINNED_INSTALLER.replace(INSTALLER, pinned)}
+    return Small("cp1", waivers("installer") | {"images.default": settings}, patches)
+
+
+@pytest.mark.parametrize("settings", [{"secureBoot": True}, OWN])
+def test_each_setting_of_the_image_warns_with_a_pinned_installer(between, settings) -> None:
+    assert_reports(
+        check_pinned_installers(between(with_pin(), with_pin(**settings))), "images.default: has no effect on cp1"
+    )
+
+
+def test_image_that_a_node_got_before_the_pin_has_no_warning(between) -> None:
+    assert_reports(check_pinned_installers(between(Small("cp1", {"images.default": OWN}), with_pin(**OWN))))
+
+
+def test_installer_that_stays_pinned_may_change(between) -> None:
+    change = between(with_pin(), with_pin(INSTALLER.replace(SCHEMATIC, "55" * 32), **OWN), releases={})
+    assert errors(change) == []
+    assert_reports([*check_schematic_kept(change), *check_own_installers(change)])
+
+
+def test_own_installer_warns_only_when_it_changes_and_belongs_to_no_platform(between) -> None:
+    own = Small("cp1", {"images.default": OWN})
+    assert_reports(check_own_installers(between(own, own)))
+    assert_reports(
+        check_talos_platform_kept(
+            between(Small("cp1", {"platform.talosPlatform": "hcloud", "network.gateway": None}), own)
+        )
+    )
+
+
+def test_image_without_a_tag_warns_too(between) -> None:
+    kubelet = document("KubeletConfig", image=f"ghcr.io/siderolabs/kubelet@sha256:{'0' * 64}")
+    pinned = Small("cp1", waivers("talos-refuses"), {"all/70-kubelet.yaml": kubelet})
+    assert_reports(check_pinned_kubernetes(between(pinned, pinned)), f"{KUBERNETES} has no effect on kubelet on cp1")

@@ -8,6 +8,7 @@ from talos_stacks.components.changes.quorum import check_rebuilds
 from talos_stacks.components.update.secrets_rotation import _node_inputs
 
 from talos_stacks.state.update_records import BegunUpdate, Targets
+from tests.components.changes.small_stacks import Small, assert_reports, waivers
 from tests.components.changes.support import (
     change_of,
     combined,
@@ -18,6 +19,7 @@ from tests.components.changes.support import (
     versions,
     without,
 )
+from tests.documents import document
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_KUBERNETES
 
 pytestmark = pytest.mark.slow
@@ -114,3 +116,28 @@ def test_unfinished_rotation_may_skip_only_the_rebuilt_node():
     change = rotation("1")
     inputs = _node_inputs(change.topology, change.state, [WORKER])
     assert [node["node"] for node in (*inputs["controlPlanes"], *inputs["workers"]) if node["leaves"]] == [WORKER]
+
+
+@pytest.mark.parametrize(
+    ("begun", "rebuilt", "error"),
+    [("10.30.0.29", "w1", "moves w1"), ("10.30.0.28", "cp1", "moves w1"), ("10.30.0.29", "cp1", "")],
+)
+def test_only_a_begun_move_of_another_node_goes_on_beside_a_rebuild(between, begun, rebuilt, error):
+    begun = BegunUpdate({"w1": Targets(addresses=[begun])})
+    change = between(Small(), Small(w1={"address": "10.30.0.29"}), begun=begun)
+    assert_reports(check_rebuilds(change, [], [rebuilt]), error)
+
+
+def test_new_machine_of_the_program_counts_as_a_rebuild_once_the_cluster_runs(between):
+    change = between(Small(), Small(keys={"secrets.rotations": {"talos": 1}}), new_machines={"w1"})
+    assert_reports(check_rebuilds(change, [], []), "cannot share an update with the rebuild of w1")
+    assert_reports(check_rebuilds(replace(change, state=replace(change.state, is_bootstrapped=False)), [], []))
+
+
+@pytest.mark.parametrize("deployed", [["w1"], []], ids=["pinned kubelet", "no node"])
+def test_control_plane_rejoins_if_no_deployed_node_is_upgraded(between, deployed):
+    kubelet = document("KubeletConfig", image=f"ghcr.io/siderolabs/kubelet:{PREVIOUS_KUBERNETES}")
+    pinned = Small(keys=waivers("topology-owned"), patches={"worker/70-kubelet.yaml": kubelet})
+    nodes = between(pinned, pinned).state.nodes
+    change = between(pinned, pinned, nodes={name: nodes[name] for name in deployed})
+    assert_reports(check_rebuilds(change, [], ["cp1"]))

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.components.changes.small_stacks import Small
 from tests.components.changes.support import change_of, combined, errors, lab_plan, notes, unchanged, versions, without
 from tests.versions import CONTRACT_1_14, CONTRACT_1_15
 
@@ -94,3 +95,8 @@ def test_etcd_ca_of_two_control_planes_needs_the_accepted_loss_of_quorum_unless_
     assert "etcd would lose quorum" in error and "rollout.acceptQuorumLoss" in error
     assert errors(rotation({"etcd": 1}, edit=accepted, **options)) == []
     assert errors(rotation({"etcd": 1}, generated={"etcd": 1}, completed={}, edit=two, **options)) == []
+
+
+def test_new_cluster_may_start_with_any_counter(between):
+    stack = Small(keys={"secrets.rotations": {"talos": 2}})
+    assert errors(between(stack, stack, nodes={}, memberships=frozenset(), is_bootstrapped=False)) == []

@@ -2,14 +2,17 @@
 
 import json
 import shutil
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import pytest
 from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.secrets import check_secrets_stay_readable
 
 from talos_stacks.machineconfig.plan import Plan
 from tests.checkout import ROOT
+from tests.components.changes.small_stacks import THREE, Small, assert_reports
 from tests.components.changes.support import (
     PLATFORM,
     Edit,
@@ -22,6 +25,8 @@ from tests.components.changes.support import (
     read_state,
     warnings,
 )
+from tests.documents import document
+from tests.topology.stacks import valid
 from tests.versions import CONTRACT, CONTRACT_1_13, TALOS
 
 pytestmark = pytest.mark.slow
@@ -278,3 +283,54 @@ def test_error_for_a_removed_key_names_every_resource(tmp_path, old, names):
     (error,) = errors(own_change(tmp_path, old, {"secrets configmaps": "c"}))
     assert f"removes secretbox b: {names} that were written" in error
     assert f"or rewrite all {names} and waive this" in error
+
+
+def providers(**lists: str) -> dict[str, str]:
+    """Return the patch in which each resource has these providers, such as "main identity"."""
+
+    def provider(name: str) -> dict[str, Any]:
+        return {name: {}} if name == "identity" else {"secretbox": {"keys": [{"name": name, "secret": "c2VjcmV0"}]}}
+
+    entries = [{"resources": [name], "providers": [*map(provider, keys.split())]} for name, keys in lists.items()]
+    return {"controlplane/75-encryption.yaml": document("KubeEtcdEncryptionConfig", config={"resources": entries})}
+
+
+CUSTOM = {"apiServer.encryption": "custom"}
+MAIN_KEY = providers(secrets="main", configmaps="main")
+NEXT_FOR_SECRETS = providers(secrets="next main", configmaps="main")
+NEXT_FOR_OTHERS = providers(secrets="main", configmaps="next main")
+
+
+@pytest.mark.parametrize("patches", [NEXT_FOR_SECRETS, NEXT_FOR_OTHERS], ids=["secrets", "configmaps"])
+def test_new_key_may_write_at_once_on_the_only_control_plane_or_after_an_interruption(between, patches):
+    assert errors(between(Small("cp1", CUSTOM, MAIN_KEY), Small("cp1", CUSTOM, patches))) == []
+    new = Small(THREE, CUSTOM, patches)
+    change = between(Small(THREE, CUSTOM, MAIN_KEY), new)
+    assert_reports(errors(change), "list secretbox next after it")
+    nodes = {**change.state.nodes, "cp1": between(new, new).state.nodes["cp1"]}
+    assert errors(between(new, new, nodes=nodes)) == []
+
+
+def migration_plan(project: Path, patches: dict[str, str], **keys: Any) -> Plan:
+    stack = Small(patches=patches)
+    stack.cluster = valid("kubeadm") | keys
+    project.mkdir()
+    return stack.plan(project)
+
+
+@pytest.mark.parametrize("patches", [NEXT_FOR_SECRETS, NEXT_FOR_OTHERS], ids=["secrets", "configmaps"])
+def test_new_key_never_writes_while_kubeadm_control_planes_may_run(tmp_path, patches):
+    old, new = (
+        migration_plan(tmp_path / name, files, apiServer={"encryption": "custom"})
+        for name, files in (("old", MAIN_KEY), ("new", patches))
+    )
+    (error,) = map(str, check_secrets_stay_readable(StackChange(read_state(deployed_resources(old)), new, PLATFORM)))
+    assert "the kubeadm control planes never get" in error
+    assert error.endswith("restore the previous KubeEtcdEncryptionConfig until the kubeadm section is removed")
+
+
+def test_key_that_a_migration_loses_may_have_left_secrets_that_kubeadm_cannot_read(between, tmp_path):
+    plan = migration_plan(tmp_path / "new", {}, versions=CONTRACT_1_13, apiServer={"encryption": "none"})
+    old = between(Small(keys={"versions": CONTRACT_1_13}), Small()).state
+    change = StackChange(replace(old, nodes={"cp-1": old.nodes["cp1"]}), plan, PLATFORM)
+    assert_reports(check_secrets_stay_readable(change), "if kubeadm's API servers lack it, delete the Secrets")

@@ -6,6 +6,7 @@ from talos_stacks.components.changes.change import StackChange
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.deployed import DeployedState
+from tests.components.changes.small_stacks import Small
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state
 from tests.e2e.support.small import small_cluster
 
@@ -51,3 +52,19 @@ def test_cluster_that_has_booted_with_it_is_not_blocked(plan, image):
 
 def test_other_platforms_need_no_waiver(plan):
     assert rejected(plan(kind="proxmox")) == []
+
+
+def test_imported_server_has_already_booted_with_it(between):
+    keys = {"images.default": {"secureBoot": True}, "secrets": {"importFrom": "secrets.yaml"}}
+    stack = Small(
+        keys=keys,
+        kind="openstack",
+        cp1={"adopt": "5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a91", "port": "5f0e7c52-3b1d-4d43-9c55-2f1d8c1e7a92"},
+    )
+    assert rejected(between(stack, stack).plan) == []
+
+
+def test_own_installer_of_a_deployed_node_counts_only_with_secure_boot(between):
+    images = {"images": {"default": {"installer": "registry.example.net/talos"}, "signed": {"secureBoot": True}}}
+    old, new = Small("cp1", images, kind="openstack"), Small(keys=images, kind="openstack", w1={"image": "signed"})
+    assert CHECK in [error.check for error in analyze(between(old, new), ERRORS)]

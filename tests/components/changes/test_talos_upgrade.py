@@ -1,11 +1,19 @@
 """Changing the Talos version or schematic of a running cluster."""
 
 import re
+from dataclasses import replace
 
 import pytest
+from talos_stacks.components.changes.talos_version import (
+    check_config_at_boot,
+    check_kubernetes_support,
+    describe_unfinished_upgrades,
+    describe_upgrades,
+)
 
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, upgrade_path_error
-from talos_stacks.state.deployed import InstalledTalos
+from talos_stacks.state.deployed import Ahead, InstalledTalos
+from tests.components.changes.small_stacks import Small, assert_reports, waivers
 from tests.components.changes.support import (
     Edit,
     change_of,
@@ -141,3 +149,18 @@ def test_two_control_planes_are_upgraded_only_if_quorum_loss_is_accepted():
     assert errors_after(two, upgrade, accept) == []
     assert errors_after(two, canary(NEXT_TALOS_PATCH)) == []
     assert errors_after(upgrade) == []
+
+
+def test_upgrade_is_accepted_if_the_state_lacks_a_version_or_a_config(between):
+    change = between(Small(), Small(keys={"versions.talos": NEXT_TALOS_PATCH}))
+    change.state.releases["cp1"] = InstalledTalos("custom", "")
+    change.state.nodes["w1"] = replace(change.state.nodes["w1"], text="")
+    assert_reports([*check_config_at_boot(change), *check_kubernetes_support(change)])
+    assert_reports(describe_upgrades(change), "on cp1: each node is drained, upgraded", "on w1: each node")
+
+
+def test_unfinished_upgrade_is_not_described_for_a_node_whose_installer_is_pinned(between):
+    patches = {"worker/70-own.yaml": "machine: {install: {image: 'registry.example.net/talos:v1.13.9'}}"}
+    stack = Small(keys={"versions": CONTRACT_1_13, **waivers("installer", node="w1")}, patches=patches)
+    change = between(stack, stack, ahead=Ahead(releases={"cp1", "w1"}))
+    assert_reports(describe_unfinished_upgrades(change), "did not finish on cp1: each node runs Talos")

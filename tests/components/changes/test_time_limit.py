@@ -1,5 +1,8 @@
 """Which updates have a deadline."""
 
+from dataclasses import replace
+from types import SimpleNamespace
+
 import pulumi
 import pytest
 from talos_stacks.components.changes.operations import effective_deadline
@@ -7,9 +10,13 @@ from talos_stacks.components.changes.operations import effective_deadline
 from talos_stacks.core.internal_variables import DEADLINE
 from talos_stacks.engine.invocation import Invocation
 from talos_stacks.lifecycle.rollout.order import STOP_AFTER, Deadline
+from talos_stacks.machineconfig import Plan
+from talos_stacks.topology import load
+from tests.components.changes.small_stacks import Small, assert_reports
 from tests.components.changes.support import change_of, edit_node, network, unchanged
 from tests.components.mocked import requests
 from tests.examples import lab_cluster
+from tests.topology.stacks import valid
 
 
 @pytest.fixture(autouse=True)
@@ -48,3 +55,20 @@ def test_program_rejects_a_bad_duration(monkeypatch):
     monkeypatch.setenv(STOP_AFTER, "90")
     with pytest.raises(pulumi.RunError, match=f"{STOP_AFTER}: '90' is not a duration"):
         requests(lab_cluster(), preview=True)
+
+
+def test_migration_and_unfinished_first_update_ignore_the_limit(between, monkeypatch):
+    warnings = []
+    monkeypatch.setattr("pulumi.log.warn", warnings.append)
+    monkeypatch.setenv(STOP_AFTER, "0s")
+    migration = replace(between(Small(), Small()), plan=Plan(load(valid("kubeadm")), {}, {}))
+    assert effective_deadline(migration) is None
+    assert effective_deadline(between(Small(), Small(), kubeconfig=None)) is None
+    assert_reports(warnings, "a migration from kubeadm cannot pause", "the creation, import or recovery")
+
+
+def test_variable_counts_from_now_if_the_start_of_pulumi_is_unknown(between, monkeypatch):
+    command = Invocation(["up"], None, environment={STOP_AFTER: "1m"})
+    monkeypatch.setattr("talos_stacks.components.changes.operations.invocations", lambda _: [command])
+    monkeypatch.setattr("talos_stacks.components.changes.operations.time", SimpleNamespace(time=lambda: 100))
+    assert effective_deadline(between(Small(), Small())) == Deadline(160)

@@ -1,7 +1,9 @@
 """Changing the issuer or the audiences of service account tokens in a running cluster."""
 
 import pytest
+from talos_stacks.components.changes.secrets import check_new_issuer, check_tokens_stay_valid
 
+from tests.components.changes.small_stacks import Small, assert_reports
 from tests.components.changes.support import (
     change_of,
     combined,
@@ -120,3 +122,27 @@ def test_waiver_accepts_the_change_and_warns_afterward():
     assert warnings(change_of(waive("token-issuer"))) == [
         "waivers[0].check: token-issuer matches no finding; remove the waiver"
     ]
+
+
+def with_issuer(issuer, keys=frozendict(), names="cp1", accepted=()):
+    patch = f"apiVersion: v1alpha1\nkind: KubeServiceAccountConfig\nissuer:\n  issuerURL: {issuer}\n"
+    patch += f"accepted: {{issuers: {list(accepted)}, audiences: {list(accepted)}}}" if accepted else ""
+    return Small(names, keys, {"controlplane/70-issuer.yaml.j2": patch})
+
+
+def test_lost_issuer_of_a_patch_is_not_blamed_on_a_new_endpoint(between):
+    change = between(with_issuer(NEW), Small("cp1", {"network.vip": "10.30.0.6"}))
+    assert_reports(check_tokens_stay_valid(change), "no longer accepts the issuer that it uses now")
+
+
+def test_issuer_that_is_a_secret_is_not_compared_with_its_placeholder(between):
+    def flag(value):
+        patch = f"cluster:\n  apiServer:\n    extraArgs:\n      service-account-issuer: {value}"
+        return Small("cp1", {"versions": CONTRACT_1_13}, {"controlplane/70-issuer.yaml.j2": patch})
+
+    assert_reports(check_tokens_stay_valid(between(flag(NEW), flag('{{ secret("issuer") }}'))))
+
+
+def test_only_control_plane_changes_its_issuer_in_one_step(between):
+    change = between(with_issuer(OLD), with_issuer(NEW, accepted=[OLD]))
+    assert_reports([*check_tokens_stay_valid(change), *check_new_issuer(change)])

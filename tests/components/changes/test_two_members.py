@@ -8,10 +8,12 @@ import pulumi
 import pytest
 from talos_stacks.components.changes import quorum
 from talos_stacks.components.changes.change import StackChange
+from talos_stacks.components.changes.quorum import check_reboots, missing_voters, rebootable_members
 from talos_stacks.components.update.shared import check_config_reboots, check_machine_reboots
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.state.update_records import BegunUpdate
+from tests.components.changes.small_stacks import HOLD, RETIRE, Small, assert_reports
 from tests.components.changes.support import PLATFORM, deployed_resources, errors, read_state
 from tests.e2e.support.small import small_cluster
 from tests.versions import CONTRACT_1_14, NEXT_TALOS_PATCH
@@ -133,3 +135,42 @@ async def test_replaced_member_does_not_reboot(plan):
 async def test_partial_update_may_leave_the_reboot_out(plan, cause, monkeypatch):
     monkeypatch.setattr(quorum, "is_partial_update", lambda _: True)
     assert await rejection(plan("1"), plan("1 2", cause), cause) == ""
+
+
+def test_both_members_move_if_the_loss_of_quorum_is_accepted(between):
+    moves = {"cp1": {"address": "10.30.0.18"}, "cp2": {"address": "10.30.0.19"}}
+    old = Small("cp1 cp2")
+    assert_reports(errors(between(old, Small("cp1 cp2", **moves))), "a reboot of cp1", "a reboot of cp2")
+    assert_reports(errors(between(old, Small("cp1 cp2", {"rollout.acceptQuorumLoss": True}, **moves))))
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "state", "names"),
+    [
+        ("cp1 cp2", Small("cp1 cp2", cp2=HOLD), {}, ["cp1"]),
+        ("cp1 cp2", Small("cp1 cp2"), {"reset_nodes": {"cp2"}}, ["cp1"]),
+        ("cp1 cp2", Small("cp1 cp2"), {"replaced_nodes": {"cp2"}}, ["cp1"]),
+        ("cp1 cp2", Small("cp1 cp2"), {"is_bootstrapped": False}, []),
+        ("cp1 cp2", Small("cp1 cp2 cp3", cp3=RETIRE), {}, ["cp1", "cp2"]),
+        ("cp1 cp2 w1", Small("cp1 cp2 w1", w1=RETIRE), {}, ["cp1", "cp2"]),
+    ],
+    ids=["held", "reset", "erased", "no etcd", "third has retired", "worker retires"],
+)
+def test_only_running_members_count_and_reboot(between, old, new, state, names):
+    change = between(Small(old), new, **state)
+    assert [node.name for node in rebootable_members(change.topology, change.state)] == names
+
+
+def test_second_member_of_an_unfinished_first_update_is_not_taken_for_a_new_one(between):
+    change = between(Small("cp1"), Small("cp1 cp2"), kubeconfig=None)
+    assert_reports(check_reboots(change.topology, change.state, ["cp1"], "a test"))
+
+
+@pytest.mark.parametrize(
+    ("new", "names"),
+    [(Small("cp1 cp2"), ["cp2"]), (Small("cp1 cp2 cp3", cp3=HOLD), ["cp2"]), (Small("cp1 cp2", cp1=RETIRE), [])],
+    ids=["second", "held third", "successor"],
+)
+def test_reboot_waits_only_for_the_voters_that_join(between, new, names):
+    change = between(Small("cp1"), new)
+    assert missing_voters(change.topology, change.state) == names

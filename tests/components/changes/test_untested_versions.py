@@ -3,9 +3,11 @@
 import pytest
 from pyrage.x25519 import Identity
 from talos_stacks.components.changes.operations import UNTESTED_UPGRADE, irreversible_steps
+from talos_stacks.components.changes.talos_version import check_untested_backup, check_untested_rollback
 
 from talos_stacks.lifecycle.rollout.order import RolloutOrder
 from talos_stacks.machinery.releases.compatibility import NEWEST_KUBERNETES, NEWEST_TALOS, NEXT_KUBERNETES, NEXT_TALOS
+from tests.components.changes.small_stacks import HOLD, Small, assert_reports
 from tests.components.changes.support import change_of, combined, errors, lab_plan, versions, warnings
 from tests.documents import document
 from tests.machineconfig.queries import findings_of
@@ -97,3 +99,18 @@ def test_first_node_is_a_canary(values, soak, expected):
     plan = lab_plan(lambda cluster: cluster.update(versions=values, rollout={"soak": soak, "workersAtOnce": 2}))
     first, *_ = RolloutOrder.of(plan.topology).batches([node.name for node in plan.topology.workers])
     assert (first.soak, len(first.nodes)) == (expected, 1 if expected else 2)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "node"),
+    [(BOTH, BOTH | {"kubernetes": f"{NEXT_KUBERNETES}.1"}, {}), (BOTH, BOTH, {}), (KNOWN, BOTH, HOLD)],
+    ids=["patch release", "unchanged", "held"],
+)
+def test_update_that_brings_no_untested_minor_version_needs_no_snapshot(between, old, new, node):
+    stack = Small("cp1", {"versions": new, "backup": False}, cp1=node)
+    assert_reports(check_untested_backup(between(Small("cp1", {"versions": old}), stack)))
+
+
+def test_patch_release_of_the_untested_talos_is_no_rollback(between):
+    old, new = (Small("cp1", {"versions": BOTH | {"talos": f"{NEXT_TALOS}.{patch}"}}) for patch in (0, 1))
+    assert_reports(check_untested_rollback(between(old, new)))

@@ -10,11 +10,14 @@ from typing import Any
 import pytest
 from talos_stacks.components.changes.analysis import ERRORS, WARNINGS, analyze
 from talos_stacks.components.changes.change import Observations, StackChange
+from talos_stacks.components.changes.talos_version import nodes_with_new_behavior
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.version_changes.table import SUMMARIES, VERSION_CHANGES
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, NEXT_TALOS, OLDEST_TALOS, SUPPORT
 from talos_stacks.state.deployed import InstalledTalos
+from talos_stacks.state.update_records import ChangeRecord
+from tests.components.changes.small_stacks import assert_reports, waivers
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state, warnings
 from tests.docs.outputs import assert_documented
 from tests.documents import document
@@ -303,3 +306,36 @@ def test_waiver_for_one_node_leaves_the_others_and_is_reported_after_the_upgrade
     assert nodes(upgrade(stack), "time-server-nts") == WORKER
     (leftover,) = warnings(upgrade(stack, running=RELEASES[14]))
     assert leftover.endswith("time-server-nts matches no finding for cp1; remove the waiver")
+
+
+@pytest.mark.parametrize(
+    ("stack", "is_named"),
+    [
+        (Stack(DHCP | {"network__nameservers": ["192.168.1.2"]}), False),
+        (patched("machine: {network: {nameservers: []}}", network__nameservers=None, **DHCP), False),
+        (patched("machine: {network: {nameservers: [192.168.1.2]}}", **DHCP), True),
+    ],
+    ids=["stack file", "empty", "patch"],
+)
+def test_only_the_nameservers_of_a_patch_must_move_to_the_stack_file(upgrade, stack, is_named):
+    (error,) = found(upgrade(stack), "dhcp-search-domains")
+    assert error.hint.count("instead of machine.network.nameservers") == is_named
+
+
+def test_node_with_a_waiver_does_not_get_the_old_behavior(upgrade):
+    change = upgrade(Stack(waivers("time-server-nts", node="cp1")))
+    assert [final.node.name for final in nodes_with_new_behavior(change, "time-server-nts")] == ["w1"]
+
+
+@pytest.mark.parametrize(("name", "warning"), [("cp1", ""), ("w1", "matches no finding for w1")])
+def test_waiver_after_the_upgrade_is_only_for_a_node_that_keeps_the_old_behavior(upgrade, name, warning):
+    change = upgrade(Stack(waivers("time-server-nts", node=name)), running=RELEASES[14])
+    state = replace(change.state, record=ChangeRecord(kept={"time-server-nts": ["cp1"]}))
+    assert_reports(warnings(replace(change, state=state)), warning)
+
+
+def test_patch_for_a_volume_reaches_no_node_that_has_only_another_one(upgrade):
+    stack = Stack(VOLUMES | {"nodes": [*VOLUMES["nodes"], W1 | {"name": "w2", "address": "192.168.1.99"}]})
+    stack.files["node/w2/70-x.yaml"] = volume()
+    (error,) = (error for error in found(upgrade(stack), "volume-noexec") if error.location.nodes == WORKER)
+    assert "into patches/node/NODE/80-volume-noexec-data.yaml.j2" in error.hint

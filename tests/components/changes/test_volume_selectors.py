@@ -3,10 +3,13 @@
 from dataclasses import replace
 
 import pytest
+from talos_stacks.components.changes.disks import check_lost_volumes
 
 from talos_stacks.machineconfig import make_plan
 from talos_stacks.machineconfig.templates import context
+from tests.components.changes.small_stacks import Small, assert_reports
 from tests.components.changes.support import ROOT, change_of, combined, errors, waive, warnings
+from tests.documents import document
 from tests.e2e.support.small import small_cluster
 from tests.machineconfig.homelab import DISK, three_nodes
 
@@ -59,3 +62,22 @@ def test_retired_bare_metal_volume_is_unmounted_and_its_entry_can_go():
     assert errors(change) == [] and "longhorn" not in change.render_text(change.topology.node("gpu"))
     without = volume_change(lambda cluster: cluster["platform"].pop("volumes")).plan
     assert errors(replace(change_of(deployed=change.plan), plan=without)) == []
+
+
+DATA_DISK = {"diskSelector": {"match": "!system_disk"}, "minSize": "1GiB", "grow": True}
+
+
+@pytest.mark.parametrize(
+    ("values", "error"),
+    [
+        ({"provisioning": DATA_DISK}, "platform.volumes.own: is missing"),
+        ({"provisioning": DATA_DISK | {"grow": False}}, ""),
+        ({"provisioning": DATA_DISK | {"maxSize": "2GiB"}}, ""),
+        ({"provisioning": DATA_DISK | {"diskSelector": {"match": "system_disk"}}}, ""),
+        ({"volumeType": "directory"}, ""),
+    ],
+    ids=["fills a data disk", "fixed", "limited", "system disk", "directory"],
+)
+def test_lost_volume_is_rejected_only_if_the_stack_file_may_have_declared_it(between, values, error):
+    old = Small("cp1", {}, {"all/70-own.yaml": document("UserVolumeConfig", name="own", **values)})
+    assert_reports(check_lost_volumes(between(old, Small("cp1"))), error)
