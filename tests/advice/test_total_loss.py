@@ -257,13 +257,17 @@ def test_runbook_shows_the_finding(project, memory):
     assert_documented("etcd-total-loss", project.command("etcd", "status")[1])
 
 
-def test_node_whose_machine_exists_is_not_lost_because_it_has_just_gone_silent(project, memory, monkeypatch):
-    async def power_off_and_ask(*arguments):
-        memory["cp2"].power_off()
-        return await in_maintenance(*arguments)
+def test_node_that_has_just_answered_is_not_lost_because_it_goes_silent(project, memory, monkeypatch):
+    """The machine of cp1 was deleted, and the user has booted another in its place."""
+
+    async def ask_and_power_off(client_pool, node):
+        answer = await in_maintenance(client_pool, node)
+        memory[node.name].power_off()
+        return answer
 
     lose(memory, wipe, empty, empty)
-    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.total_loss.in_maintenance", power_off_and_ask)
+    delete_machines(project, memory, "cp1")
+    monkeypatch.setattr("talos_stacks.lifecycle.snapshots.total_loss.in_maintenance", ask_and_power_off)
     message = update(project)
     assert PROBLEM in message and "--lost" not in message
 

@@ -5,10 +5,13 @@ from unittest.mock import AsyncMock
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
+from talos_stacks.clients.talos.gen.resources_pb2 import TimeStatusSpec
 from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.rollout.reboot import RollingReboot
 from tests.components.rollout.workload_updates import reboot, rolling_reboot
 from tests.memory_cluster.errors import RpcError
+
+pytestmark = pytest.mark.slow
 
 
 def without_etcd(stack, **options):
@@ -74,3 +77,12 @@ async def test_control_plane_node_that_is_left_out_still_counts_for_quorum(stack
     with pytest.raises((NotReady, OperationError), match="cp4"):
         await reboot(stack, "cp2")
     assert memory["cp2"].boots == 1
+
+
+async def test_new_node_whose_etcd_waits_for_time_sync_can_be_rebooted(stack):
+    rollout = without_etcd(stack, is_new_cluster=True)
+    machine = stack.memory["cp1"]
+    machine.services.update(etcd=("Waiting", False, "Waiting for time sync"), cri=("Running", True, ""))
+    machine.resources["TimeStatuses"] = {"node": TimeStatusSpec(synced=False)}
+    await rollout.run(["cp1"], AsyncMock())
+    assert stack.memory.changes == ["Reboot cp1"]

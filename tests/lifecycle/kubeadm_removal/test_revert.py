@@ -17,6 +17,7 @@ from talos_stacks.lifecycle.workload.record import RecoveryRecord
 from talos_stacks.topology import load
 from tests.lifecycle.kubeadm_removal.fake_openstack import POOL, cloud, empty_pool, pool_addresses, server_resources
 from tests.lifecycle.kubeadm_removal.migration import Migration
+from tests.lifecycle.node.outages import stall_kubernetes
 
 SETTINGS = {"name": "old", "weight": 0, "backup": True, "monitor_port": 8080}
 
@@ -251,3 +252,10 @@ async def test_only_the_record_of_the_successor_that_was_reset_is_removed(migrat
         memory.kubernetes.workload_records[name] = record.text
     await RemovalRevert(load(migration.settings()), memory.credentials, memory.report).forget_workloads("w1")
     assert (list(memory.kubernetes.workload_records), memory.warnings) == (["old1"], [])
+
+
+async def test_machine_is_uncordoned_after_a_brief_outage_of_kubernetes(migration, memory):
+    memory.kubernetes.cordon("old-worker", CORDON)
+    stall_kubernetes(memory)
+    assert await revert(migration, "old-worker") == ""
+    assert memory.changes == ["uncordon old-worker"]

@@ -7,6 +7,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes import KubernetesError
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.core.errors import OperationError
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.lifecycle.node.kubernetes_node import has_ready_node
 from tests.clients.kubernetes.server import node
@@ -118,3 +119,16 @@ async def test_node_that_is_deleted_during_a_tolerated_drain_needs_no_wait_for_l
     async with outage_of(memory, "w1", drain_timeout=1, go_on_undrained=True, load_balancer_delay=30) as outage:
         await outage.node.drain()
     assert memory.changes == ["cordon w1"] and memory.clock.now < 30
+
+
+@pytest.mark.parametrize("step", ["heartbeat", "uncordon after an error"])
+async def test_silent_kubernetes_delays_only_briefly_what_can_do_without_it(memory, step):
+    memory.hang("readyz")
+    async with outage_of(memory, "w1", timeout=120) as outage:
+        if step == "heartbeat":
+            assert isinstance(await outage.node.last_heartbeat(), Unknown)
+        else:
+            with pytest.raises(OperationError, match="the cause"):
+                async with outage.node.uncordon_on_error():
+                    raise OperationError("the cause")
+    assert memory.clock.now < 30

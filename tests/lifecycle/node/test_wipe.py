@@ -147,3 +147,31 @@ async def test_repetition_fails_too_while_the_node_cannot_be_uncordoned(memory):
         with pytest.raises(OperationError):
             await wipe(*arguments(memory))
     assert (memory.kubernetes.cordoned, len(memory.requests("Reset"))) == (["w1"], 1)
+
+
+async def test_node_that_returns_without_its_lease_stays_cordoned(memory, monkeypatch):
+    def stop_renewals():
+        memory.kubernetes.renew_lease = lambda _: None
+        del memory.kubernetes.objects["leases"]["w1"]
+
+    monkeypatch.setattr("talos_stacks.lifecycle.health.lease.DEFAULT_DURATION", 2)
+    memory.after("Reset", stop_renewals)
+    with pytest.raises(OperationError, match="has not renewed its Lease"):
+        await wipe(*arguments(memory))
+    assert memory.kubernetes.cordoned == ["w1"] and UNVERIFIED in memory.kubernetes.annotations("w1")
+
+
+async def test_renewal_at_the_boot_ends_the_wait_for_the_lease(memory):
+    after_reboot(memory, lambda: setattr(memory.kubernetes, "renew_lease", lambda _: None))
+    await wipe(*arguments(memory))
+    assert memory.kubernetes.cordoned == []
+
+
+@pytest.mark.parametrize("fault", ["gone", "unread"])
+async def test_late_disk_is_not_awaited_for_the_whole_timeout(memory, machine, monkeypatch, fault):
+    monkeypatch.setattr("talos_stacks.lifecycle.node.wipe._LATE_DISK", 2)
+    faults = {"gone": lambda: machine.disks.pop(1), "unread": lambda: machine.resources.update(DiscoveredVolumes={})}
+    after_reboot(memory, faults[fault])
+    with pytest.raises(OperationError, match="the disks to be empty"):
+        await wipe(memory.task(Wipe, "w1", disks=("DATA",), timeout=20), memory.credentials, memory.report)
+    assert 2 < memory.clock.now < 10

@@ -1,5 +1,6 @@
 """Erasing etcd, configuring a new machine, and starting etcd from a snapshot."""
 
+import asyncio
 import io
 
 import pytest
@@ -27,14 +28,14 @@ async def wipe(memory, state=EtcdDataState.HAS_DATA):
     await restore.wipe_etcd(observations, memory.credentials, wait_options=memory.wait_options())
 
 
-async def bootstrap(memory, *, has_data=False):
+async def bootstrap(memory, *, has_data=False, **options):
     async def snapshot():
         yield b"snapshot"
 
     if not has_data:
         memory["cp1"].member = None
     await restore.bootstrap_from_snapshot(
-        memory["cp1"].ref, snapshot, memory.credentials, wait_options=memory.wait_options()
+        memory["cp1"].ref, snapshot, memory.credentials, wait_options=memory.wait_options(**options)
     )
 
 
@@ -207,3 +208,10 @@ async def test_silent_member_may_have_a_leader(memory):
     memory["cp1"].is_reachable = False
     with pytest.raises(NotReady, match="--lost cp1"):
         await restore.has_leader(memory["cp1"].ref, memory.credentials, wait_options=memory.wait_options())
+
+
+async def test_slow_upload_gets_the_whole_timeout_of_the_stack(memory):
+    """The client's own timeout is ten minutes."""
+    memory.before("EtcdRecover", lambda: asyncio.sleep(700), times=2)
+    await bootstrap(memory, timeout=900)
+    assert memory.changes == STARTED

@@ -384,3 +384,13 @@ async def test_only_the_adoption_of_a_node_on_its_target_needs_no_kubernetes(mem
             await upgrading
         assert memory.clock.now > NODE_PROBE.timeout
     assert (memory.changes, memory.requests("Pull")) == ([], [])
+
+
+@pytest.mark.parametrize(
+    ("operation", "call"), [("upgrade", "Pull"), ("upgrade", "Install"), ("staged upgrade", "Upgrade")]
+)
+async def test_slow_call_gets_the_whole_timeout_of_the_stack(memory, operation, call):
+    """The client's own timeout is ten minutes."""
+    memory.before(call, partial(asyncio.sleep, 700), times=ALWAYS)
+    await run(memory, operation, "w1", timeout=900)
+    assert_ends_on(memory, NEW_VERSION)
