@@ -148,6 +148,8 @@ class Effect:
     evidence: str
     """The resource that shows the effect, or the reason why there is no check."""
     probe: Callable[[RunningNode], AsyncIterator[Fault]] | None = field(default=None, repr=False)
+    is_sensitive: bool = False
+    """Talos may withhold the evidence from every role from which it withholds the config."""
 
 
 _LINK = "{name,mtu,vlan.*,bond.members}"
@@ -181,6 +183,7 @@ PROBED = (
         "manifests.* kubelet.servingCertificates.* network.{cni,kubeProxy}",
         "`Manifest` and `ManifestStatus`. The sync of the manifests is their gate.",
         probe_manifests,
+        is_sensitive=True,  # from Talos 1.15 (resources/k8s/manifest.go and extramanifests_config.go)
     ),
 )
 """The effects that `status` checks."""
@@ -287,7 +290,8 @@ async def inspect_node(running: RunningNode, effects: Iterable[Effect] = PROBED)
         try:
             faults = [fault async for fault in effect.probe(running)] if effect.probe else []
         except (TalosError, NotReady) as error:
-            if isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED and not running.config.documents:
+            is_denied = isinstance(error, TalosError) and error.code is Code.PERMISSION_DENIED
+            if is_denied and effect.is_sensitive and not running.config.documents:
                 inspection.withheld.append(effect.name)
             else:
                 inspection.unknown[effect.name] = str(error)

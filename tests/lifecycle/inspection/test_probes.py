@@ -4,12 +4,13 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from talos_stacks.clients.talos import Code, TalosError
+from talos_stacks.clients.talos import Code, NotReady, TalosError
 from talos_stacks.clients.talos.gen.resources_pb2 import SecurityStateSpec, SystemDiskSpec
 from talos_stacks.clients.talos.hardware import VolumeStatus
 from talos_stacks.clients.talos.models import Resource, Service
 from talos_stacks.lifecycle.inspection.effects import Inspection, RunningNode, inspect_node
 from talos_stacks.machineconfig.schematic import installed_schematic
+from talos_stacks.machinery import Configuration
 from tests.components.rollout.support import lab_topology
 from tests.lifecycle.inspection.support import DISKS, config, problems
 from tests.simulator.machine.devices import ENCRYPTION, volume
@@ -97,3 +98,21 @@ async def test_secure_boot_that_is_off_blocks_only_a_new_node_or_one_that_had_it
     on, off = [await inspect(config(), images=images, secure_boot=state) for state in (True, False)]
     assert problems(off.new_since(NEW_NODE)) == ["secureBoot: Talos reports that Secure Boot is off"]
     assert off.new_since(on) and not off.new_since(off) and not on.all_faults
+
+
+@pytest.mark.parametrize(
+    ("reads_config", "error", "withheld"),
+    [
+        (False, TalosError("a", Code.PERMISSION_DENIED, "not authorized"), ["manifests"]),
+        (True, TalosError("a", Code.PERMISSION_DENIED, "not authorized"), []),
+        (False, TalosError("a", Code.UNAVAILABLE, "no connection"), []),
+        (False, NotReady("a", "an answer", "none", ""), []),
+    ],
+)
+async def test_only_the_manifests_are_withheld_from_a_role_that_cannot_read_the_config(reads_config, error, withheld):
+    topology, client = lab_topology(), AsyncMock()
+    client.resources.side_effect = client.services.side_effect = error
+    active = config() if reads_config else Configuration((), config().release)
+    inspection = await inspect_node(RunningNode(topology, topology.controlplanes[0], client, active))
+    assert inspection.withheld == withheld
+    assert inspection.unknown.keys() == {"volumes and encryption", "extension services", "manifests"} - {*withheld}
