@@ -61,6 +61,12 @@ async def test_revert_waits_until_the_failed_controller_has_restarted():
     assert await kubelet.outdated(worker(FAILED + STARTING, FAILED_AT + 5), KUBELET) is None
 
 
+async def test_failed_controller_does_not_count_for_a_kubelet_whose_settings_are_those_of_the_boot():
+    machine = worker(FAILED, FAILED_AT - 2)
+    machine.state["KubeletConfigs"] = [Resource("kubelet", "1", OLD, b"")]
+    assert await kubelet.outdated(machine, KUBELET) is None
+
+
 async def test_change_without_effect_on_the_kubelet_spec_passes():
     log = FAILED.format("k8s.ManifestApplyController").replace("{", "{{").replace("}", "}}")
     assert await kubelet.outdated(worker(log, FAILED_AT - 2), KUBELET) is None

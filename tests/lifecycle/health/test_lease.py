@@ -1,8 +1,11 @@
 """How long a kubelet may take to renew its Lease."""
 
+import time
+
 import pytest
 
-from talos_stacks.lifecycle.health.lease import renewal_timeout
+from talos_stacks.lifecycle.health.lease import Heartbeat, renewal_timeout
+from tests.lifecycle.health.queries import ask
 
 
 @pytest.mark.parametrize(
@@ -17,3 +20,9 @@ from talos_stacks.lifecycle.health.lease import renewal_timeout
 )
 def test_timeout_grows_with_the_configured_duration(config, seconds):
     assert renewal_timeout(config) == seconds
+
+
+@pytest.mark.parametrize(("files", "age"), [({}, 31), ({"/proc/stat": b""}, None)])
+async def test_age_is_never_too_low_and_is_unknown_without_the_clock_of_the_node(memory, files, age):
+    memory["cp1"].files = files
+    assert await ask(memory, Heartbeat(None, time.time() - 30).age) == age
