@@ -355,3 +355,20 @@ async def test_pods_of_a_deleted_controller_are_not_spared(memory):
     shop = gather_on_w1(memory)
     memory.fail("get deployments/shop", HttpError(404))
     assert (await drain_w1(memory, shop))[1] < 5
+
+
+async def test_only_replica_that_has_another_node_costs_no_query_of_its_workload(memory):
+    await assert_evicts_at_once(memory, gather_on_w1(memory, replicas=1), guard_of(1))
+    assert not memory.requests("get deployments/shop")
+
+
+async def test_spared_pod_that_stops_being_ready_is_evicted_at_once(memory):
+    shop = gather_on_w1(memory)
+    memory.clock.later(1.5, lambda: memory.workloads.broken.update(w1="no sandbox"))
+    assert (await drain_w1(memory, shop))[1] < 5
+
+
+async def test_pod_whose_template_names_the_node_is_evicted(memory):
+    shop = gather_on_w1(memory, replicas=1, nodeName="w1")
+    memory.kubernetes.cordon("w2")
+    await assert_evicts_at_once(memory, shop, guard_of(1))
