@@ -134,6 +134,8 @@ def keys(text: str) -> Json:
         ([CP], {}, STACK, "architecture", None),
         ([], {}, STACK, "kubeadm/waivers", None),
         ([], {"controlPlaneEndpoint": "[fd00::1]"}, STACK, "endpoint", "https://[fd00::1]:6443"),
+        ([], {"controlPlaneEndpoint": "[fd00::1]:8443"}, STACK, "endpoint", "https://[fd00::1]:8443"),
+        ([], {"controlPlaneEndpoint": "a.test:8443"}, STACK, "endpoint", "https://a.test:8443"),
         ([api_server(), bound_to(8443)], {"controlPlaneEndpoint": "a.test"}, STACK, "endpoint", "https://a.test:6443"),
         ([api_server()], {"kubernetesVersion": "v1.32.1"}, STACK, "versions/kubernetes", "v1.33.5"),
         ([], {"apiServer__certSANs": ["127.0.0.1", "::1"]}, STACK, "apiServer/certSANs/2", "::1"),
