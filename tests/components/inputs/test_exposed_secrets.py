@@ -2,13 +2,15 @@
 
 import subprocess
 from base64 import b64encode
+from contextlib import nullcontext
 from functools import cache
 from unittest.mock import Mock
 
 import pulumi
 import pytest
 import yaml
-from talos_stacks.components.inputs.exposed_secrets import check_cluster_secrets
+from talos_stacks.components.inputs import exposed_secrets
+from talos_stacks.components.inputs.exposed_secrets import check_cluster_secrets, check_foundation_secrets
 
 from talos_stacks import Cluster, ClusterArgs, Foundation, load_stack
 from talos_stacks.engine.passphrase import PASSPHRASE
@@ -19,6 +21,7 @@ from talos_stacks.migration.exposed_secrets import KeysInGit, plaintext_secrets
 from talos_stacks.simulator.lab.overrides import Passphrase
 from talos_stacks.state import StateIndex
 from talos_stacks.state.known_findings import KnownFindings
+from talos_stacks.state.resource import conceal
 from tests.checkout import ROOT
 from tests.components.mocked import run_program
 from tests.versions import DEFAULT
@@ -241,3 +244,23 @@ def test_new_foundation_is_checked_too(tmp_path, stored, other, error):
         run_program(
             lambda: Foundation("two", load_stack(folder=tmp_path).foundation), config=config, secrets=KEYS, stack="two"
         )
+
+
+@pytest.mark.parametrize(
+    ("key", "stored", "is_deployed", "is_known"),
+    [
+        pytest.param("scalewaySecretKey", conceal(f'a"{LOGIN}'), True, True, id="deployed"),
+        pytest.param("scalewaySecretKey", conceal("a"), True, False, id="changed"),
+        pytest.param("scalewaySecretKey", conceal(f'a"{LOGIN}'), False, False, id="new stack"),
+        pytest.param("smtpPassword", "", True, True, id="never stored"),
+    ],
+)
+def test_plaintext_credential_is_an_error_if_it_is_known_to_be_new(
+    project, warnings, monkeypatch, key, stored, is_deployed, is_known
+):
+    monkeypatch.setattr(exposed_secrets, "read_stack_file", lambda: Mock(config={key: f'a"{LOGIN}'}))
+    monkeypatch.setattr(exposed_secrets, "project_folder", lambda: project)
+    resources = [{"protect": True, "inputs": {"secretKey": stored}}]
+    with nullcontext() if is_known else pytest.raises(pulumi.RunError, match=f"{key} in plaintext"):
+        check_foundation_secrets(pulumi.Config("talos-stacks"), resources, is_deployed=is_deployed)
+    assert len(warnings) == is_known

@@ -125,3 +125,19 @@ async def test_etcd_that_starts_during_the_upload_fails_the_recovery(new_cluster
     new_cluster.before("Bootstrap", new_cluster[FIRST].join_etcd)
     with pytest.raises(SnapshotError, match="the snapshot was not restored"):
         await bootstrap(new_cluster, real_recovery)
+
+
+async def test_etcd_that_fails_before_it_has_data_is_not_recorded_as_bootstrapped(new_cluster):
+    machine = new_cluster[LAST]
+    machine.services["etcd"] = ("Running", None, "")
+    new_cluster.clock.later(1, machine.stop_etcd)
+    with pytest.raises(NotReady, match="etcd to have data"):
+        await bootstrap(new_cluster)
+    assert new_cluster.changes == []
+
+
+async def test_running_service_is_no_bootstrap_until_etcd_lists_a_member(new_cluster):
+    new_cluster.after("Bootstrap", lambda: new_cluster[FIRST].services.update(etcd=("Running", None, "")))
+    new_cluster.handlers["EtcdMemberList"] = lambda *_: {"members": []}
+    with pytest.raises(NotReady, match="etcd to have a member"):
+        await bootstrap(new_cluster)

@@ -4,8 +4,9 @@ from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
 import pytest
-from talos_stacks.components.relay.trust import NodeTrust, may_find_running_nodes
+from talos_stacks.components.relay.trust import NodeTrust, apply_config, may_find_running_nodes
 
+from talos_stacks.clients.talos import ApplyMode, Code, TalosError
 from talos_stacks.core.environment import RECONFIGURE
 from talos_stacks.lifecycle.health.unmet import Unknown
 from talos_stacks.state import StateResource
@@ -13,6 +14,7 @@ from talos_stacks.state.deployed import AppliedConfig, DeployedState
 from talos_stacks.topology import load
 from tests.components.options import cluster
 from tests.e2e.support.small import small_cluster
+from tests.memory_cluster.errors import RpcError
 
 NODE = load(small_cluster("bare-metal")).nodes[-1]
 IMPORT = {"secrets": {"importFrom": "machineSecrets"}}
@@ -103,3 +105,20 @@ def test_configured_node_counts_as_blank_only_if_it_is_replaced_or_confirmed(rep
 
 def test_secrets_of_kubeadm_are_no_sign_of_running_talos_nodes():
     assert not may_find_running_nodes(load(cluster("takeover")), DeployedState())
+
+
+@pytest.mark.parametrize(("is_allowed", "code"), [(False, Code.INVALID_ARGUMENT), (None, Code.UNAVAILABLE)])
+async def test_refusal_of_a_blank_machine_is_final_only_if_the_cluster_has_answered(empty_memory, is_allowed, code):
+    empty_memory.add(NODE.name, "worker", NODE.address).enter_maintenance()
+    trust = AsyncMock(**{"allows_unverified.return_value": is_allowed})
+    with pytest.raises(TalosError, match="so it got no config") as raised:
+        await apply_config(NODE, "config", ApplyMode.AUTO, empty_memory.credentials, trust)
+    assert raised.value.code is code and empty_memory.requests("ApplyConfiguration") == []
+
+
+async def test_configured_machine_that_rejects_the_credentials_is_not_taken_for_a_blank_one(empty_memory):
+    empty_memory.add(NODE.name, "worker", NODE.address)
+    empty_memory.fail("ApplyConfiguration", RpcError(Code.UNAUTHENTICATED, "unknown authority"))
+    with pytest.raises(TalosError, match="unknown authority"):
+        await apply_config(NODE, "config", ApplyMode.AUTO, empty_memory.credentials, trust := AsyncMock())
+    assert trust.mock_calls == []

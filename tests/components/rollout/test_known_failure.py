@@ -19,6 +19,7 @@ FINE = Inspection({"volumes": []}, {})
 FAULTY = Inspection({"volumes": [Fault("volume u-data", "has failed", "")]}, {})
 UNKNOWN = Inspection({}, {"volumes": "timed out"})
 WARNING = Inspection({"volumes": [Fault("volume u-data", "is small", "", blocks=False)]}, {})
+WORKER_CONFIG = "version: v1alpha1\nmachine: {type: worker}\n"
 
 
 def gate_of(memory, topology, state):
@@ -117,3 +118,36 @@ async def test_silent_node_may_have_the_change_although_the_state_lacks_it(memor
     with pytest.raises(pulumi.RunError, match="the change fails on") if is_brief else nullcontext():
         await gate.reject_known_failure(node, "new")
     assert warn.called is not is_brief
+
+
+@pytest.mark.parametrize(
+    ("active", "is_rejected"),
+    [
+        pytest.param(WORKER_CONFIG, True, id="new config"),
+        pytest.param(f"{WORKER_CONFIG}keyOfANewerTalos: true\n", True, id="unknown key"),
+        pytest.param(f"{WORKER_CONFIG}debug: true\n", False, id="other config"),
+        pytest.param("{", False, id="unreadable"),
+    ],
+)
+async def test_fault_counts_only_on_a_node_that_runs_its_new_config(memory, monkeypatch, active, is_rejected):
+    topology = lab_topology()
+    other, node = map(topology.node, WORKERS[:2])
+    memory.add(other.name, "worker", str(other.address))
+    monkeypatch.setattr(Client, "machine_configuration", AsyncMock(return_value=active))
+    state = DeployedState(nodes={other.name: AppliedConfig(other.name, str(other.address), "old")})
+    gate = gate_of(memory, topology, state)
+    gate._desired_config.return_value = WORKER_CONFIG
+    gate._inspect = AsyncMock(side_effect=[FINE, FAULTY, FAULTY])
+    await gate.record(node)
+    with pytest.raises(pulumi.RunError, match="the change fails on") if is_rejected else nullcontext():
+        await gate.reject_known_failure(node, WORKER_CONFIG)
+    assert gate._inspect.await_count == 2 + is_rejected
+
+
+async def test_new_node_of_an_imported_cluster_must_pass_before_the_kubeconfig(memory):
+    topology = lab_topology()
+    gate = gate_of(memory, topology, DeployedState(has_imported_secrets=True))
+    gate._inspect = AsyncMock(return_value=FAULTY)
+    await gate.record(topology.node(WORKERS[0]), is_new=True)
+    with pytest.raises(NotReady, match=f"{WORKERS[0]} .*u-data"):
+        await gate.wait_for_new_cluster()

@@ -174,3 +174,9 @@ async def test_preflight_compares_the_machine_configs_with_the_cluster(namespace
     with pytest.raises(pulumi.RunError, match=r"cp-2 and the kubeadm API servers would reject .*\[token-issuer\]"):
         async with migration_checks.require_preflight(context, [CONTROL_PLANE]):
             pytest.fail("a node would join")
+
+
+async def test_evidence_that_cannot_be_read_stops_the_migration(namespace):
+    with pytest.raises(pulumi.RunError, match=r"kubeadm\.evidence: missing cannot be read"):
+        await start_migration(migrated := [], evidence="missing")
+    assert migrated == [] and "annotations" not in namespace["metadata"]

@@ -169,3 +169,25 @@ async def test_retired_server_is_powered_off_only_on_request_and_in_maintenance_
     await site.finish("w1")
     assert site.memory["w2"].is_on is bool(reason_to_stay_on)
     assert site.stack.has_warned("power it off yourself") is (reason_to_stay_on == "runs a config")
+
+
+@pytest.mark.parametrize("has_kubeconfig", [True, False])
+async def test_iso_is_ejected_in_the_first_update_and_after_a_reinstallation(site, has_kubeconfig):
+    if has_kubeconfig:
+        entry = resource(tokens.KUBECONFIG, "kubeconfig") | {"dependencies": [f"urn::{name}" for name in WORKERS]}
+        site.stack.state = replace(site.stack.state, kubeconfig_resource=next(iter(StateIndex([entry]))))
+        site.unpack("w1")
+    site.start_update()
+    await site.before_create("w1")
+    site.bmcs["w1"].insert(site.iso.url)
+    site.memory["w1"].start_boot(at_once=True)
+    await site.gate.after_cleanup([]).future()
+    assert site.bmcs["w1"].inserted_images() == []
+
+
+async def test_new_server_without_a_bmc_is_left_to_its_user(site):
+    del site.entries["w1"]["bmc"]
+    site.unpack("w1")
+    site.start_update()
+    await site.before_create("w1")
+    assert site.memory.calls == site.stack.log["warn"] == []

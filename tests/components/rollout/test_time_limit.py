@@ -287,3 +287,61 @@ async def test_replacement_that_has_begun_is_not_stopped_after_its_node_has_rejo
     update.deadline.has_passed = True
     await limit.before_replacement(node, is_gone=False)
     assert not limit.has_stopped
+
+
+@pytest.mark.parametrize(
+    ("name", "is_gone", "changes_kubernetes", "begins"),
+    [
+        pytest.param("a3", True, False, True, id="machine is gone"),
+        pytest.param(CP1, False, False, True, id="precedes the erased worker"),
+        pytest.param("a3", False, True, True, id="precedes the Kubernetes upgrade"),
+        pytest.param("a3", False, False, False, id="follows the erased worker"),
+    ],
+)
+async def test_replacement_begins_late_only_if_a_node_would_stay_down(probe, name, is_gone, changes_kubernetes, begins):
+    update = Update(probe)
+    update.rollout.planner.changes_kubernetes.return_value = changes_kubernetes
+    limit, applied = update.rollout.time_limit, update.pending("applies", "a2")
+    await limit.before_replacement(update.topology.node("a2"), is_gone=False)
+    update.deadline.has_passed = True
+    late = asyncio.create_task(limit.before_replacement(update.topology.node(name), is_gone=is_gone))
+    assert await is_waiting(late) is not begins
+    applied.set()
+    (error,) = await asyncio.gather(late, return_exceptions=True)
+    assert type(error) is (NoneType if begins else pulumi.RunError)
+
+
+async def test_update_without_a_deadline_begins_every_replacement(probe):
+    update = Update(probe)
+    limit = time_limit.TimeLimit(update.rollout._context, update.rollout.planner, None)
+    await limit.before_replacement(update.topology.node("a1"), is_gone=False)
+    assert not limit.has_stopped and limit.kubernetes_gates() is None
+
+
+async def test_deadline_stops_no_removal_that_a_partial_update_may_leave_out(probe, monkeypatch):
+    monkeypatch.setattr(time_limit, "is_partial_update", lambda _: True)
+    update = Update(probe, {"old": StepKind.REMOVAL})
+    update.deadline.has_passed = True
+    assert await update.rollout.time_limit.before_removals() is None
+
+
+async def test_kubernetes_step_that_changes_no_node_is_neither_stopped_nor_paused(probe, monkeypatch):
+    monkeypatch.setattr(time_limit, "at_end_of_run", pytest.fail)
+    update = Update(probe)
+    update.deadline.has_passed = True
+    (hook,) = update.rollout.time_limit.kubernetes_gates().before_update
+    await hook(None)
+    await settle()
+    assert not is_pause_requested(CREDENTIALS)
+
+
+async def test_stop_waits_for_a_busy_node_however_long_it_takes(probe, virtual_clock):
+    update = Update(probe)
+    await update.begin("a1")
+    update.deadline.has_passed = True
+    late = update.begin("a2")
+    await asyncio.sleep(2 * time_limit.NEXT_STEP_SECONDS)
+    assert not late.done()
+    await update.finish("a1")
+    with pytest.raises(TimeLimitReached):
+        await late

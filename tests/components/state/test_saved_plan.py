@@ -6,12 +6,13 @@ import os
 import pulumi
 import pytest
 from talos_stacks.components.foundation.changes import with_protection
-from talos_stacks.components.state.guards import is_allowed_by_plan, planned_release, reject_used_plan
+from talos_stacks.components.state.guards import import_output, is_allowed_by_plan, planned_release, reject_used_plan
 from talos_stacks.components.state.migrations import StateReader
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.invocation import Invocation
 from talos_stacks.engine.saved_plans import PlanOrigin
+from talos_stacks.project.release import installed_release
 from talos_stacks.state import StateIndex
 from talos_stacks.state.update_records import WRITTEN_BY
 from tests.components.mocked import requests
@@ -76,3 +77,10 @@ def test_plan_in_a_pipe_is_not_read_again(plan, monkeypatch):
     monkeypatch.setattr(type(plan), "read_bytes", lambda _: pytest.fail("this would block"))
     reject_used_plan(StateIndex([UNFINISHED]))
     assert is_allowed_by_plan("::any") and planned_release() == ""
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+def test_import_is_marked_unless_the_plan_of_another_release_may_lack_the_mark(plan, is_own):
+    state = {WRITTEN_BY: installed_release() if is_own else "0.7.0"}
+    plan.write_text(json.dumps({"resourcePlans": {entry(tokens.MACHINE_SECRETS)["urn"]: {"state": state}}}))
+    assert import_output() == ({"isImported": True} if is_own else {})
