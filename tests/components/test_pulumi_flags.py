@@ -172,3 +172,9 @@ def test_program_checks_the_flags(monkeypatch, option, pattern, message):
     monkeypatch.setenv(f"PULUMI_OPTION_{option}", pattern)
     with pytest.raises(pulumi.RunError, match=message):
         requests(lab_cluster(), preview=True)
+
+
+def test_preview_rejects_the_exclusion_of_a_vm_whose_host_is_online(check, monkeypatch):
+    monkeypatch.setattr("pulumi.runtime.settings.get_monitor", lambda: None)
+    monkeypatch.setattr("pulumi.runtime.is_dry_run", lambda: True)
+    assert "half done" in check(REMOVAL, f"--refresh --exclude **:VmLegacy::{NODE}")[0]

@@ -6,13 +6,14 @@ from talos_stacks.components.rollout.etcd_backup import snapshot_keys
 
 from talos_stacks.core import tokens
 from talos_stacks.engine.cluster.snapshots import own_keys
-from talos_stacks.lifecycle.snapshots.settings import OwnKeys
+from talos_stacks.lifecycle.snapshots.settings import OwnKeys, new_identity
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.simulator.fake_providers.talos.client import client_configuration
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.machine_secrets import DeployedSecrets, RotationState
+from talos_stacks.topology.secret_names import SNAPSHOT_IDENTITY_KEY
 from tests.state.entries import resource
 
 STORED, OTHER = generate_secrets("v1.6"), generate_secrets("v1.6")
@@ -44,3 +45,9 @@ def test_new_etcd_ca_gives_the_key_of_new_snapshots_and_the_old_one_still_decryp
     assert of_program == of_commands
     assert of_program.recipients == OwnKeys(OTHER.etcd).recipients
     assert of_program.identity.split() == [OwnKeys(OTHER.etcd).identity, OwnKeys(STORED.etcd).identity]
+
+
+def test_identity_in_the_config_still_decrypts():
+    identity = new_identity()
+    plan = SimpleNamespace(secrets_source=None, config={SNAPSHOT_IDENTITY_KEY: identity})
+    assert snapshot_keys(plan, STATE) == OwnKeys(STORED.etcd, identity)

@@ -1,6 +1,7 @@
 """An update deletes or replaces only the VMs and volumes that its plan listed."""
 
 import asyncio
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pulumi
@@ -13,6 +14,7 @@ from talos_stacks.core.internal_variables import CONFIRMED_ERASURES
 from talos_stacks.engine import invocation
 from talos_stacks.state import StateResource, urn_name
 from talos_stacks.state.erasures import storage_key
+from talos_stacks.state.scaleway import successor_name
 from tests.components.mocked import requests
 from tests.components.stored_state import reading
 from tests.e2e.support.small import small_cluster
@@ -145,3 +147,14 @@ def test_saved_plan_keeps_the_options_but_not_an_unlisted_deletion(hooks, monkey
     assert all(opts.delete_before_replace for opts in update(STATE, STATE)) and hooks == []
     with pytest.raises(pulumi.RunError, match=VM["id"]):
         update(STATE, [VOLUME])
+
+
+@pytest.mark.parametrize(("guarded", "successor"), [(VOLUME, None), (VOLUME, VOLUME), (VM, VM)])
+def test_confirmed_deletion_of_data_passes_only_for_a_volume_with_a_successor(hooks, confirm, guarded, successor):
+    confirm(guarded)
+    guard = ErasureGuard([guarded], [item := StateResource.of(guarded)])
+    if successor:
+        options = pulumi.ResourceOptions()
+        guard.transform(pulumi.ResourceTransformationArgs(None, item.type, successor_name(item), {}, options))
+    with nullcontext() if successor is VOLUME else pytest.raises(pulumi.RunError, match="because it may hold data"):
+        guard.check_deletions()

@@ -196,3 +196,9 @@ def test_kubernetes_resource_has_the_snapshot_gate_in_an_upgrade(monkeypatch):
     (hooks,) = (request.hooks for (kind, _), request in registered.items() if kind == "Kubernetes")
     for names in (hooks.before_create, hooks.before_update):
         assert any("snapshot" in name for name in names)
+
+
+async def test_preview_in_a_pipeline_takes_no_snapshot_although_the_check_of_its_storage_passes(update, pipeline):
+    update.is_preview, update.voter.side_effect = True, ETCD_DOWN
+    await run(REMOVAL)
+    assert update.snapshot.await_count == 0 and not update.program.has_snapshot

@@ -248,3 +248,13 @@ async def test_last_control_plane_leaves_with_a_warning_if_only_it_serves_the_en
     (before_removal,) = rollout_of(memory, topology, probe=probe).kubeadm_removal_gate().before_create
     await before_removal(SimpleNamespace(name=name))
     assert ("network.vip" in capfd.readouterr().err) is warns
+
+
+@pytest.mark.parametrize("replaces", [None, "node-1.example.net"])
+async def test_endpoint_is_not_lost_with_a_last_step_that_removes_no_control_plane(topology, monkeypatch, replaces):
+    last = next((old for old in topology.kubeadm.nodes if old.name == replaces), None)
+    monkeypatch.setattr(type(topology.migration), "replaced_by", lambda *_: last)
+    monkeypatch.setattr(https, "certificate", AsyncMock(return_value=None))
+    gates = MigrationGates(RolloutContext(topology, topology.members, AsyncMock(), WaitOptions(report=pytest.fail)))
+    await gates.warn_if_endpoint_is_lost("node-1.example.net")
+    https.certificate.assert_not_called()

@@ -320,3 +320,19 @@ async def test_digests_of_earlier_values_are_stored_as_a_secret_and_read_in_both
     for value in (digests, conceal(digests)):
         secrets = entry(tokens.CLUSTER, tokens.MACHINE_SECRETS, outputs={"earlierValues": value})
         assert ChangeRecord.of(StateIndex([entry(tokens.CLUSTER), secrets])).can_return_to("cluster.secret", "hunter2")
+
+
+async def test_plain_preview_without_a_route_is_incomplete_but_has_no_warning(program):
+    program.is_preview = True
+    program.nodes.fail("list nodes", HttpError(403))
+    state = replace(STATE, kubeconfig=("urn", "server"), begun=BegunUpdate(had_manifest_entries=True))
+    await preview_open_records(state, TOPOLOGY)
+    assert reported().unrefreshed and program.warnings == []
+
+
+@pytest.mark.parametrize("opened", ["", "prod"])
+async def test_silent_node_is_no_warning_once_the_update_has_finished(behind_gateway, opened, monkeypatch):
+    monkeypatch.setenv(OPEN_PORTS, opened)
+    behind_gateway.nodes[WORKER].power_off()
+    state = await with_unfinished_work(replace(STATE, begun=BegunUpdate(OPEN_TARGETS, is_unfinished=False)), TOPOLOGY)
+    assert WORKER in state.ahead.unchecked and behind_gateway.warnings == []
