@@ -77,6 +77,31 @@ async def test_only_one_retry_of_a_lost_call_skips_the_check():
     assert calls == ["check", "call", "call", "check", "call"]
 
 
+@pytest.mark.parametrize(
+    ("code", "pause", "checks"), [(Code.UNAVAILABLE, 4.5, 1), (Code.UNAVAILABLE, 5, 2), (Code.INTERNAL, 0, 2)]
+)
+async def test_late_retry_and_retry_of_a_rejected_call_are_checked_again(virtual_clock, code, pause, checks):
+    guard = Guard(AsyncMock(), "w1", {})
+    with pytest.raises(TalosError):
+        await guard.run(AsyncMock(side_effect=TalosError("w1", code, "failed")))
+    virtual_clock.advance(pause)
+    await guard.run(AsyncMock())
+    assert guard.check.await_count == checks
+
+
+async def test_lost_check_means_that_the_call_has_not_been_made():
+    guard, call = Guard(AsyncMock(side_effect=TalosError("w1", Code.UNAVAILABLE, "lost")), "w1", {}), AsyncMock()
+    with pytest.raises(TalosError) as caught:
+        await guard.run(call)
+    assert not caught.value.may_have_taken_effect and not call.called
+
+
+async def test_dry_run_needs_no_check(memory):
+    async with Client(memory["w1"].address, memory.credentials, name="w1") as client:
+        await client.apply(memory["w1"].active_config, dry_run=True)
+    assert list(map(str, memory.calls)) == ["ApplyConfiguration w1"]
+
+
 @pytest.mark.parametrize("number", [errno.ECONNREFUSED, errno.EHOSTUNREACH, None], ids=["refused", "no route", "drops"])
 async def test_call_that_gets_no_connection_is_not_lost_and_its_retry_is_checked(monkeypatch, number):
     async def connect(*_):

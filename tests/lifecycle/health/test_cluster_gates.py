@@ -1,16 +1,20 @@
 """The gates for several nodes, and what a node reports for `status`."""
 
 import asyncio
+import ssl
 from dataclasses import replace
 
 import pytest
+from cryptography import x509
 
 from talos_stacks.clients.talos import Code, NotReady
 from talos_stacks.clients.talos.gen.resources_pb2 import TimeStatusSpec
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.lifecycle.health import cluster
 from talos_stacks.lifecycle.health.polling import NO_RETRY, ONE_TRY
+from tests.clients.talos.pki import Authority
 from tests.lifecycle.health.queries import controller_line, set_log
+from tests.memory_cluster.connection import MemoryConnection
 from tests.memory_cluster.errors import RpcError
 
 NO_API = NotReady("cp1", "an API server", "refused", "see its log")
@@ -27,6 +31,7 @@ async def test_unknown_talos_member_that_is_dead_blocks_a_join_until_it_is_remov
     memory["cp3"].power_off()
     error = await join_error(memory, memory.control_planes[:2])
     assert error.seen.startswith("cp3 at 192.0.2.3 is not up: no connection")
+    assert "before another joins" in error.waiting_for
     assert error.hint.endswith("`talosctl -n 192.0.2.1 etcd remove-member 00000000000000a3`")
 
 
@@ -90,6 +95,27 @@ async def test_member_that_the_stack_lacks_fails_the_cluster_unless_it_is_leavin
         await cluster.wait_for_healthy_cluster(staying, [], memory.credentials, wait_options=ONE_TRY)
 
 
+async def test_new_member_is_awaited_until_each_other_member_lists_it(memory):
+    memory.fail("EtcdMemberList cp3", RpcError(Code.INTERNAL))
+    nodes = memory.control_planes
+    with pytest.raises(NotReady, match="cannot list the etcd members on cp3"):
+        await cluster.wait_for_member(nodes[0], nodes, memory.credentials, wait_options=ONE_TRY)
+
+
+async def test_member_that_etcd_has_removed_is_not_awaited(memory):
+    memory.etcd.remove(memory["cp1"].member.id)
+    nodes = memory.control_planes
+    with pytest.raises(NotReady, match="etcd rejoin cp1"):
+        await cluster.wait_for_member(nodes[0], nodes, memory.credentials, wait_options=ONE_TRY)
+
+
+async def test_kubeadm_member_is_not_held_to_the_conditions_of_talos(memory):
+    nodes = memory.control_planes
+    old = memory.add("old", "controlplane", has_talos=False)
+    await cluster.wait_for_other_control_planes(nodes[0], [*nodes, old.ref], memory.credentials, wait_options=ONE_TRY)
+    assert not memory.requests("readyz old")
+
+
 async def explain(memory, **options):
     async with memory.client_pool() as client_pool:
         return await cluster.explain_missing_api(
@@ -146,7 +172,8 @@ async def status_of(memory):
 async def test_clock_and_services_are_queried_only_for_a_node_that_is_not_ready(memory, stage, unmet, synced, expected):
     memory["w1"].stage, memory["w1"].unmet = stage, unmet
     memory["w1"].resources["TimeStatuses"] = {"node": TimeStatusSpec(synced=synced)}
-    assert (await status_of(memory)).time is expected
+    report = await status_of(memory)
+    assert (report.time, report.status.stage, report.version) == (expected, stage, memory["w1"].version)
     assert bool(memory.requests("ServiceList")) is bool(unmet)
 
 
@@ -167,3 +194,9 @@ async def test_status_in_maintenance_mode_has_the_image(memory):
 async def test_status_of_a_dead_node_has_only_the_error(memory):
     memory["w1"].power_off()
     assert await status_of(memory) == cluster.NodeReport("no connection to 192.0.2.4")
+
+
+async def test_status_has_the_expiry_of_the_certificate(memory, monkeypatch):
+    der = ssl.PEM_cert_to_DER_cert(Authority().pem.decode())
+    monkeypatch.setattr(MemoryConnection, "certificate", der)
+    assert (await status_of(memory)).certificate_until == x509.load_der_x509_certificate(der).not_valid_after_utc

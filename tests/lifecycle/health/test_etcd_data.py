@@ -6,8 +6,10 @@ import pytest
 
 from talos_stacks.clients.talos import Code
 from talos_stacks.clients.talos.gen import resources_pb2 as specs
-from talos_stacks.lifecycle.health import etcd
+from talos_stacks.clients.talos.models import Stage
+from talos_stacks.lifecycle.health import etcd, identity
 from talos_stacks.lifecycle.health.etcd import EtcdDataState
+from talos_stacks.lifecycle.health.members import EtcdCluster
 from talos_stacks.lifecycle.health.polling import ONE_TRY
 from talos_stacks.lifecycle.health.untested import is_untested, reject_untested
 from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS
@@ -122,3 +124,65 @@ async def test_unknown_member_in_maintenance_mode_is_lost_whatever_its_node_says
 async def test_tested_successor_may_replace_a_node_and_a_version_without_a_release_is_untested(memory):
     await reject_untested(memory.workers, memory.credentials, {"w1": DEFAULT_TALOS})
     assert is_untested("dev")
+
+
+def start_without_quorum(memory):
+    memory["cp3"].services["etcd"] = ("Running", False, "")
+    memory.fail("EtcdStatus cp3", RpcError(Code.DEADLINE_EXCEEDED))
+
+
+FAULTS = {
+    "stopped": lambda memory: memory["cp3"].stop_etcd(),
+    "started without quorum": start_without_quorum,
+    "cut off": lambda memory: setattr(memory["cp3"], "is_partitioned", True),
+    "rebooting": lambda memory: setattr(memory["cp3"], "stage", Stage.REBOOTING),
+    "erased": lambda memory: memory["cp3"].enter_maintenance(),
+    "dead": lambda memory: memory["cp3"].power_off(),
+    "booting": lambda memory: memory["cp3"].services.update(etcd=None),
+}
+
+
+@pytest.mark.parametrize(
+    ("fault", "problem", "hint", "state", "description"),
+    [
+        ("stopped", "etcd is Failed", "service etcd", "HAS_DATA", "has etcd data, and etcd is Failed"),
+        ("started without quorum", "serves no clients", "logs etcd", "HAS_DATA", "serves no clients"),
+        ("cut off", "etcd has no leader", "logs etcd", "HAS_DATA", "has no leader"),
+        ("rebooting", "is rebooting", "power-cycle", "HAS_LEADER", "has a leader"),
+        ("erased", "maintenance mode", "", "UNKNOWN", "=cp3 to configure it"),
+        ("dead", "no connection", "powered on", "UNKNOWN", "no connection"),
+        ("booting", "no etcd service yet", "service etcd", "UNKNOWN", "no etcd service yet"),
+    ],
+)
+async def test_member_that_is_not_up_is_explained(memory, fault, problem, hint, state, description):
+    FAULTS[fault](memory)
+    async with memory.client_pool() as client_pool:
+        *_, view = await etcd.views(client_pool, memory.control_planes)
+        observation = await etcd.observe_node(client_pool, memory["cp3"].ref)
+    assert problem in view.problem and hint in view.hint
+    assert observation.state.name == state and description in str(observation)
+    assert observation.has_data is state.startswith("HAS_")
+    assert (observation.status is not None) is (fault in ("cut off", "rebooting"))
+
+
+async def test_each_control_plane_is_asked_for_its_own_member_list(memory):
+    await observe(memory, memory.control_planes)
+    assert await identity.find_wrong_machines(memory.control_planes, [], memory.credentials) == []
+    assert [request.query_local for request in memory.requests("EtcdMemberList")] == [True] * 6
+
+
+async def test_missing_cas_of_kubeadm_are_reported_at_once(empty_memory):
+    credentials, old = empty_memory.credentials, empty_memory.add("old", "controlplane", has_talos=False)
+    (error,) = (await etcd.existence([old.ref], credentials, wait_options=empty_memory.wait_options())).unknown
+    assert "CAs of the kubeadm cluster" in error.seen and error.waited == 0
+
+
+@pytest.mark.parametrize("has_unknown_member", [False, True])
+async def test_erasure_is_not_suggested_for_a_node_that_may_be_the_unknown_member(memory, has_unknown_member):
+    memory["cp3"].stop_etcd()
+    memory["cp3"].member.address = "192.0.2.99"
+    if not has_unknown_member:
+        memory.etcd.remove(memory["cp3"].member.id)
+    async with memory.client_pool() as client_pool:
+        (line,) = EtcdCluster.of(await etcd.views(client_pool, memory.control_planes)).describe_missing_votes()
+    assert ("etcd rejoin cp3" in line) is not has_unknown_member

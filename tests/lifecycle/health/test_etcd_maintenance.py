@@ -1,5 +1,7 @@
 """A member serves nothing while it is defragmented, so that waits for the quorum check."""
 
+import asyncio
+
 import pytest
 
 from talos_stacks.clients.talos import Code, NotReady
@@ -16,7 +18,7 @@ async def defragment(memory, **options):
 
 async def test_member_is_not_defragmented_until_the_others_are_up(memory):
     memory["cp3"].stop_etcd()
-    with pytest.raises(NotReady, match="cp3"):
+    with pytest.raises(NotReady, match=r"for etcd quorum to allow .*cp3"):
         await defragment(memory)
     assert memory.changes == []
     memory.clock.later(0.2, memory["cp3"].boot)
@@ -33,6 +35,12 @@ async def test_one_of_two_members_is_rejected_at_once_unless_etcd_may_stop(empty
     await defragment(memory, **{waiver: True})
     assert memory.changes == ["EtcdDefragment cp1"]
     assert memory.clock.now == 0
+
+
+async def test_defragmentation_may_take_as_long_as_the_wait(memory):
+    memory.before("EtcdDefragment", lambda: asyncio.sleep(500))
+    await defragment(memory, wait_options=memory.wait_options(timeout=600))
+    assert memory.changes == ["EtcdDefragment cp1"]
 
 
 async def test_defragmentation_fails_if_the_member_stays_unhealthy(memory):

@@ -15,6 +15,7 @@ from tests.lifecycle.health.queries import ask
         ("machine:\n  kubelet:\n    extraConfig:\n      nodeLeaseDurationSeconds: 400\n", 200),
         ("apiVersion: v1alpha1\nkind: KubeletConfig\nconfig: {nodeLeaseDurationSeconds: 120}", 60),
         ("apiVersion: v1alpha1\nkind: KubeletConfig\nconfig: {nodeLeaseDurationSeconds: 4}", 20),
+        ("machine: {newKey: 1, kubelet: {extraConfig: {nodeLeaseDurationSeconds: 400}}}", 200),
         ("cluster: {inlineManifests: [{name: a, contents: 'nodeLeaseDurationSeconds: 4000'}]}", 20),
     ],
 )

@@ -258,3 +258,9 @@ async def test_shared_api_server_that_is_not_ready_is_not_asked_about_the_servic
     address_map.use({}, address_map.Proxies(kubernetes="192.0.2.2:6443"))
     memory["cp2"].is_api_ready = False
     assert seen(await check(memory, KUBERNETES)) == "/readyz returned status 500"
+
+
+async def test_error_that_quotes_a_line_of_a_container_keeps_the_quote(memory):
+    memory["cp1"].services["kubelet"] = CRASHED
+    set_log(memory, "kubelet", "2026-01-01T00:00:00Z stderr F Error: got stdout F instead")
+    assert seen(await check(memory, KUBELET)).endswith("its last error: Error: got stdout F instead")

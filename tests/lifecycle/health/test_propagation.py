@@ -127,12 +127,12 @@ async def test_download_under_an_old_name_counts_once_it_is_logged_after_the_las
 
 
 @pytest.mark.parametrize(
-    ("controller", "seconds", "is_pending"), [("a.B", 119, True), ("a.B", 121, False), (LOADER, 121, True)]
+    ("controller", "seconds", "is_pending"), [("a.B", 120, True), ("a.B", 121, False), (LOADER, 121, True)]
 )
 async def test_role_that_cannot_read_the_clock_sees_from_the_log_that_the_loader_is_quiet(
     memory, dated, controller, seconds, is_pending
 ):
-    declare(memory, dated, ["99-own"], age=3000, own=URL)
+    declare(memory, dated, ["99-own"], age=3000 - LOG_ROUNDING, own=URL)
     memory.fail("Read", RpcError(Code.PERMISSION_DENIED))
     set_log(memory, LOG, controller_line(controller, 3000 - seconds, STARTING))
     assert bool(await ask(memory, unloaded_manifests)) is is_pending

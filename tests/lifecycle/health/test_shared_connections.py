@@ -29,7 +29,8 @@ async def test_connection_is_reused_until_the_block_ends():
         assert await connect() is first
         assert first.is_open
     assert not first.is_open
-    assert await connect() is not first
+    later = await connect()
+    assert later is not first and not later.is_open
 
 
 async def test_other_timeouts_and_credentials_get_their_own_connection():

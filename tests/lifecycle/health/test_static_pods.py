@@ -121,7 +121,8 @@ async def test_new_ca_needs_new_certificates_and_a_pod_with_them(memory, dated, 
 )
 async def test_mirror_pod_must_be_current_and_ready_with_the_running_container(memory, part, key, value, problem):
     memory.kubernetes.pods[f"{API_SERVER}-cp1"][part][key] = value
-    assert seen(await check(memory, STATIC_PODS)) == f"{API_SERVER} {problem}"
+    unmet = await check(memory, STATIC_PODS)
+    assert unmet.seen == f"{API_SERVER} {problem}" and unmet.waiting_for.startswith(API_SERVER)
 
 
 @pytest.mark.parametrize(
