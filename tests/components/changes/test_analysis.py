@@ -3,12 +3,14 @@
 from dataclasses import replace
 
 import pytest
+from talos_stacks.components.changes.analysis import next_record
+from talos_stacks.components.changes.change import Observations
 from talos_stacks.components.changes.operations import effective_deadline, irreversible_steps
 
 from talos_stacks.lifecycle.rollout.order import STOP_AFTER
 from talos_stacks.machineconfig import PlanError
 from talos_stacks.state.deployed import DeployedState
-from tests.components.changes.small_stacks import HOLD, Small, assert_reports
+from tests.components.changes.small_stacks import HOLD, RETIRE, Small, assert_reports
 from tests.components.changes.support import (
     change_of,
     combined,
@@ -87,3 +89,26 @@ def test_rules_that_need_no_config_still_report_if_none_can_be_built(between, tm
     moved = with_invalid_patch(w1={"address": "10.30.0.29"})
     assert_reports(errors(moved), "a move cannot share an update with the node's Talos upgrade")
     assert warnings(moved) == []
+
+
+@pytest.mark.parametrize(
+    ("new", "text"),
+    [
+        (Small("cp1 w1 w2", w2={"role": "controlplane"}), "is not the role that w2 was installed with"),
+        (Small("cp1 cp2 w1", cp2={"address": "10.30.0.22"}), "still belongs to w2, which is being removed"),
+        (Small("cp1 w1 w2", w2=RETIRE), "w2 (10.30.0.22) is removed at the end of the update"),
+    ],
+    ids=["role", "reused address", "removal"],
+)
+def test_rules_about_erasures_apply_before_the_bootstrap_once_a_machine_has_a_membership(between, new, text):
+    change = between(Small("cp1 w1 w2"), new, is_bootstrapped=False)
+    assert_reports([*errors(change), *notes(change)], text)
+    change = between(Small("cp1 w1 w2"), new, is_bootstrapped=False, memberships=frozenset())
+    assert errors(change) == notes(change) == []
+
+
+def test_record_is_complete_only_from_the_creation_on_and_has_the_kept_behavior(between):
+    assert next_record(between(Small(), Small(), is_bootstrapped=False)).is_complete
+    kept = {"time-server-nts": ["cp1"]}
+    record = next_record(replace(between(Small(), Small()), observed=Observations(kept=kept)))
+    assert record.kept == kept and not record.is_complete

@@ -12,7 +12,7 @@ from talos_stacks.machinery.releases.compatibility import DEFAULT_TALOS, ETCD
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from tests.components.changes.small_stacks import HOLD, RETIRE, THREE, Small
-from tests.components.changes.support import PLATFORM, change_of, edit_node, unchanged, versions
+from tests.components.changes.support import PARENT, PLATFORM, change_of, edit_node, unchanged, versions
 from tests.documents import document
 from tests.topology.stacks import valid
 from tests.versions import KUBERNETES, NEXT_KUBERNETES_PATCH, NEXT_TALOS_PATCH, PREVIOUS_CONTRACT
@@ -103,3 +103,15 @@ def test_port_of_a_machine_belongs_to_its_node():
     ]
     urns = ClusterUrns(CLUSTER, StateIndex(ports), "openstack").of_node("w1")
     assert [port["urn"] in urns for port in ports] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("new", "replaced", "needs_other_nodes"),
+    [(Small(), ["w1"], True), (Small(w1=RETIRE), [], True), (Small("cp1 w1 w2"), [], False)],
+    ids=["replacement", "removal", "addition"],
+)
+def test_erasure_needs_all_resources_and_an_addition_only_the_shared_ones(between, new, replaced, needs_other_nodes):
+    change = between(Small(), new)
+    (operation,) = pending_operations(change, ClusterUrns(CLUSTER, change.state.resources, "bare-metal"), replaced)
+    assert f"{PARENT}${tokens.KUBECONFIG}::kubeconfig" in operation.needs
+    assert (f"{PARENT}${tokens.CONFIGURATION_APPLY}::cp1" in operation.needs) is needs_other_nodes

@@ -32,3 +32,9 @@ def test_without_a_drain_only_a_control_plane_gets_the_time_of_talos_to_evict_it
 def test_first_talos_node_of_a_migration_is_not_called_the_only_control_plane():
     topology = load(valid("kubeadm", lambda raw: raw["kubeadm"].update(upTo="cp-1"))).without_inactive_nodes()
     assert "control planes left in the stack: 2" in describe_replacement(topology, "cp-1")
+
+
+def test_report_runs_in_a_preview_and_never_fails_an_update(monkeypatch):
+    monkeypatch.setattr("pulumi.resource_hooks.register_resource_hook", lambda _: None)
+    (hook,) = replacement_hooks(lab_topology(), existing=[]).before_create
+    assert hook.opts.on_dry_run and hook.opts.ignore_errors
