@@ -1,4 +1,6 @@
 equivalent:
+  talos_stacks/clients/kubernetes/drain.py:
+    '_find_other_pods always placement': A single pod is spared only with a placement. The operand narrows the type.
   components/rollout/machine_change.py:
     '_is_stopped_in_outage never not node.is_controlplane': A worker is never among the unhealthy control planes, so the result is False after more queries.
   components/rollout/shared_drain.py:
