@@ -128,3 +128,11 @@ def test_keeper_survives_the_signals_of_a_canceled_job(monkeypatch, tmp_path):
     with (tmp_path / "pipe").open("w+b") as pipe:
         monkeypatch.setattr(port_keeper, "sys", Mock(argv=arguments, stdin=pipe, stdout=pipe))
         assert port_keeper.main() == 1
+
+
+def test_owner_that_is_interrupted_while_the_ports_open_waits_until_they_are_closed(monkeypatch):
+    process = Mock(returncode=1, **{"stdout.readline.side_effect": KeyboardInterrupt})
+    monkeypatch.setattr(port_keeper, "_start_process", lambda *_: process)
+    with pytest.raises(KeyboardInterrupt):
+        PortKeeper(PulumiStack(Path("pulumi"), "lab"), REQUEST, {})
+    assert [call[0] for call in process.method_calls[-3:]] == ["stdin.write", "stdin.flush", "communicate"]

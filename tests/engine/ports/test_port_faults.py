@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -20,6 +21,7 @@ from talos_stacks.engine.stack import PulumiStack
 from talos_stacks.platforms.gateway import PortForwardError
 from talos_stacks.state import StateIndex
 from talos_stacks.topology import load
+from tests.e2e.support.small import small_cluster
 from tests.engine.ports.gateways import ALL_PORTS, CONTROL_PLANE, WORKER
 from tests.engine.ports.keeper_thread import KeeperThread
 from tests.engine.ports.memory_gateway import MemoryCloud
@@ -356,3 +358,37 @@ def test_user_is_told_which_tools_find_their_ports_closed(cloud, capsys, setting
     note_closed_ports(load(cloud.cluster))
     warning = capsys.readouterr().err
     assert [tool for tool in ("talosctl", "kubectl") if tool in warning] == tools
+
+
+def test_recovery_closes_the_port_of_a_load_balancer_that_is_left_alone(cloud):
+    cloud.cluster["apiServer"] = {"loadBalancers": ["10.30.0.5"]}
+    cloud.rules = {PortForward(40005, "10.30.0.5", 6443)}
+    assert close_leftover_ports(cloud.stack) == 0 and cloud.rules == set()
+
+
+async def test_rejection_that_ends_leaves_no_empty_line(cloud, capsys):
+    cloud.rejection, cloud.missing = "it is taken", {WORKER}
+    user = await cloud.opened(Purpose.UPDATE)
+    cloud.rejection = ""
+    await keep_open(user, 10)
+    assert capsys.readouterr().err == "it is taken\n"
+
+
+async def test_update_that_was_alone_closes_its_ports_without_waiting_for_the_state(cloud):
+    user = await cloud.opened(Purpose.UPDATE)
+    cloud.stack.deployment.reset_mock()
+    await user.close()
+    assert cloud.rules == set() and not cloud.stack.deployment.called
+
+
+async def test_permanent_ports_are_checked_for_unconfigured_nodes_although_a_command_runs(cloud):
+    cloud.set_mode(True)
+    user = await cloud.opened(Purpose.UPDATE)
+    await take_lease(cloud, LeaseKind.COMMAND)
+    user.gateway.close = AsyncMock(return_value=0)
+    await user.close()
+    assert {port.public for port in user.gateway.close.await_args.args[0]} == ALL_PORTS
+
+
+async def test_platform_without_a_gateway_has_no_open_ports():
+    assert await open_since(load(small_cluster("proxmox")), {"scalewaySecretKey": "not-a-key"}, StateIndex()) == {}

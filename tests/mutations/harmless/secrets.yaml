@@ -20,6 +20,8 @@ equivalent:
     '_redacted always below': Without a path to redact, the document is only copied.
   talos_stacks/core/secrets/masking.py:
     'spellings always self._spellings[0] != len(self.values)': The cache is only rebuilt more often.
+  talos_stacks/engine/credentials.py:
+    '_configured_secrets always key.startswith(prefix)': A key of another namespace keeps its prefix, and so is the name of no credential.
 wording:
   talos_stacks/machineconfig/redaction.py:
     '__hash__ skipped raise TypeError("a redacted value is not hashable")': Python raises its own TypeError for a hash of None.
