@@ -93,7 +93,7 @@ def test_tag_is_written_only_if_a_later_run_would_be_misled(fake_backend, tags, 
     fake_backend.tags, warnings = dict(tags), []
     expected = require_resets(fake_backend.stack, None, *state_of(*CONTROL_PLANE, *facts), warnings.append)
     expected.record(fake_backend.stack, warnings.append)
-    assert (fake_backend.changes, warnings) == (["tag"] * is_written, [])
+    assert (expected.candidates, fake_backend.changes, warnings) == (["cp-1"], ["tag"] * is_written, [])
     assert fake_backend.tags == ({TAG: "configured"} if is_written else tags)
 
 
@@ -194,3 +194,18 @@ def test_question_says_which_data_of_a_foundation_is_erased_and_which_is_kept():
     _, *lines = map(str.split, checks.describe_destroyed_foundation(StateIndex(state)))
     fates = {words[2]: words[-1] for words in lines}
     assert fates == {"needed": "kept", "unused": "erased", "backups": "kept", "images": "erased"}
+
+
+def test_configured_node_without_a_membership_must_answer_too(fake_backend, connect):
+    connect.side_effect = TimeoutError
+    with pytest.raises(PulumiError, match="no node answers"):
+        require_resets(fake_backend.stack, None, *state_of(WORKER[1]), print)
+
+
+def test_silent_control_plane_that_is_still_in_the_state_is_not_called_dropped(fake_backend, connect):
+    connect.side_effect = TimeoutError
+    fake_backend.tags[TAG] = "configured"
+    worker = membership("w-1", "192.0.2.21", controlPlanes=[{"node": "cp-1", "address": "192.0.2.11"}])
+    with pytest.raises(PulumiError, match="no answer from cp-1") as raised:
+        require_resets(fake_backend.stack, None, *state_of(CONTROL_PLANE[0], worker), print)
+    assert "talosctl reset" not in str(raised.value)

@@ -69,3 +69,9 @@ def test_damaged_checkpoint_resumes_nothing(checkpoint, text):
 def test_checkpoint_lasts_a_day(checkpoint, virtual_clock, age, is_resumed):
     os.utime(checkpoint.path, (time.time() - age,) * 2)
     assert (checkpoint.expected_revisions(Mock()) is not None) is is_resumed
+
+
+def test_new_checkpoint_never_has_the_name_of_an_older_release(checkpoint):
+    path = checkpoint.path
+    checkpoint.remove()
+    assert checkpoint.path == path != path.with_name("restore-small.json")

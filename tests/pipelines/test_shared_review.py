@@ -1,11 +1,14 @@
 """How a request's shared files are judged if Git's tree and the checkout differ. test_take.py uses real commits."""
 
+import json
+
 import pytest
 
 from talos_stacks.engine.pull_request.guard import accepted_changes, render_stacks
 from talos_stacks.engine.pull_request.inputs import Link
 from talos_stacks.findings import FindingsError
 from talos_stacks.topology.stackfile import StackFileError
+from tests.e2e.support.small import small_cluster
 
 FILE = "Pulumi.prod.yaml"
 BASE = b"versions: { talos: v1.13.8 }\n"
@@ -76,3 +79,9 @@ def test_stack_without_a_cluster_may_have_one_in_its_program_unless_it_has_a_fou
     (project / FILE).write_text("config: {}\n")
     (project / "Pulumi.base.yaml").write_text("config:\n  talos-stacks:foundation: { name: base }\n")
     assert render_stacks(project) == {"prod": []}
+
+
+def test_cluster_beside_a_foundation_is_rendered(project):
+    config = {"talos-stacks:foundation": {"name": "base"}, "talos-stacks:cluster": small_cluster("bare-metal")}
+    (project / FILE).write_text(json.dumps({"config": config}))
+    assert [plan.topology.name for plan in render_stacks(project)["prod"]] == ["small"]
