@@ -1,5 +1,6 @@
 """A repeated update never bootstraps a second etcd."""
 
+from contextlib import nullcontext
 from dataclasses import replace
 from unittest.mock import AsyncMock
 
@@ -141,3 +142,20 @@ async def test_running_service_is_no_bootstrap_until_etcd_lists_a_member(new_clu
     new_cluster.handlers["EtcdMemberList"] = lambda *_: {"members": []}
     with pytest.raises(NotReady, match="etcd to have a member"):
         await bootstrap(new_cluster)
+
+
+async def test_etcd_with_data_is_recorded_although_it_is_down(new_cluster):
+    new_cluster[LAST].join_etcd()
+    new_cluster[LAST].stop_etcd()
+    await bootstrap(new_cluster)
+    assert new_cluster.changes == []
+
+
+@pytest.mark.parametrize(
+    ("service", "passes"), [(("Running", None, ""), True), (("Preparing", None, ""), False), (None, False)]
+)
+async def test_member_of_a_running_etcd_counts_before_its_first_health_check(new_cluster, service, passes):
+    new_cluster.after("Bootstrap", lambda: new_cluster[FIRST].services.update(etcd=service))
+    with nullcontext() if passes else pytest.raises(NotReady, match="etcd to have a member"):
+        await bootstrap(new_cluster)
+    assert [request.query_local for request in new_cluster.requests("EtcdMemberList")] == [True] * passes

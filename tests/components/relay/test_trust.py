@@ -122,3 +122,11 @@ async def test_configured_machine_that_rejects_the_credentials_is_not_taken_for_
     with pytest.raises(TalosError, match="unknown authority"):
         await apply_config(NODE, "config", ApplyMode.AUTO, empty_memory.credentials, trust := AsyncMock())
     assert trust.mock_calls == []
+
+
+async def test_other_error_than_a_failed_verification_leads_to_no_unverified_apply(empty_memory):
+    empty_memory.before("ApplyConfiguration", empty_memory.add(NODE.name, "worker", NODE.address).enter_maintenance)
+    empty_memory.fail("ApplyConfiguration", RpcError(Code.INTERNAL), times=1)
+    with pytest.raises(TalosError, match="injected error"):
+        await apply_config(NODE, "config", ApplyMode.AUTO, empty_memory.credentials, AsyncMock())
+    assert empty_memory.changes == []

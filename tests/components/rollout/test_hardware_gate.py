@@ -121,3 +121,10 @@ async def test_machine_without_disks_is_left_to_the_relay_only_if_that_refuses_i
     with rejection(error):
         await gate.check(node, is_new=True)
     assert bool(site.memory.requests("ApplyConfiguration")) is is_trusted
+
+
+async def test_fault_of_one_running_node_stops_the_change_of_another(site):
+    site.deploy(SMALL)
+    gate, _ = update(site)
+    with rejection(r"(?s)w1 .*volume u-local.*w2 .*volume u-local"):
+        await gate.check_all(site.render()[0].node("cp1"), is_new=False)

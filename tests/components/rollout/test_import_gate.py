@@ -3,6 +3,7 @@
 from contextlib import nullcontext
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pulumi
 import pytest
@@ -112,3 +113,12 @@ async def test_node_may_differ_only_if_it_has_passed_before_or_the_user_allows_i
     with pytest.raises(pulumi.RunError, match="w1") if passed == "deleted config" else nullcontext():
         await gate_of(stack, nodes=nodes, releases=releases)("w1")
     assert memory.changes == []
+
+
+@pytest.mark.parametrize("reason", ["variable", "no etcd"])
+async def test_silent_node_is_not_awaited_if_there_is_nothing_to_protect(stack, monkeypatch, reason):
+    stack.deploy()["w1"].power_off()
+    monkeypatch.setenv(CHANGE_IMPORTED, "1" if reason == "variable" else "")
+    create = gate_of(stack)
+    stack.rollout.etcd_exists = AsyncMock(return_value=reason != "no etcd")
+    assert await create("w1") is None

@@ -173,9 +173,9 @@ async def test_rollout_gets_what_the_checks_have_found_and_can_query_the_platfor
     assert program.args[WORKER].hooks.before_update[0] is obstacles.hook
 
 
-@pytest.mark.parametrize("is_preview", [False, True])
-async def test_preview_announces_the_reboot_for_a_disk_and_waits_for_no_turn(parts, monkeypatch, is_preview):
-    monkeypatch.setattr("talos_stacks.components.rollout.hooks.nodes_that_reboot_to_grow", lambda *_: [WORKER])
+@pytest.mark.parametrize(("is_preview", "growing"), [(False, [WORKER]), (True, [WORKER]), (True, [])])
+async def test_preview_announces_the_reboot_for_a_disk_and_waits_for_no_turn(parts, monkeypatch, is_preview, growing):
+    monkeypatch.setattr("talos_stacks.components.rollout.hooks.nodes_that_reboot_to_grow", lambda *_: growing)
     monkeypatch.setattr(machines, "describe_unfilled_disks", lambda *_: ["a disk is not filled"])
     monkeypatch.setattr(machines, "RebootWarnings", Mock())
     monkeypatch.setattr(machines, "send", (reports := []).append)
@@ -183,6 +183,7 @@ async def test_preview_announces_the_reboot_for_a_disk_and_waits_for_no_turn(par
     monkeypatch.setattr(pulumi.log, "warn", warn := Mock())
     program, parts.is_preview = Program(small_cluster("proxmox")), is_preview
     await program.register()
-    assert [name for report in reports for name in report.growing] == [WORKER] * is_preview
-    assert note.called is is_preview and (program.options[WORKER].depends_on == []) is is_preview
+    assert [name for report in reports for name in report.growing] == growing * is_preview
+    assert note.call_count == len(growing) * is_preview
+    assert (program.options[WORKER].depends_on == []) is is_preview
     warn.assert_called_once_with("a disk is not filled")

@@ -50,7 +50,7 @@ async def test_node_that_has_booted_the_change_since_its_config_was_read_needs_n
 
 
 async def test_trial_before_the_cluster_exists_waits_for_no_health(site):
-    site.deploy(SMALL)["w1"].unmet = ("nodeReady",)
+    site.deploy(SMALL)["w1"].services["kubelet"] = ("Failed", False, "no API server")
     update = Update(site, route("198.51.100.0/24"))
     node, network = update.topology.node("w1"), update.rollout._gates.network
     await network.record(node)

@@ -345,3 +345,14 @@ async def test_stop_waits_for_a_busy_node_however_long_it_takes(probe, virtual_c
     await update.finish("a1")
     with pytest.raises(TimeLimitReached):
         await late
+
+
+async def test_idle_update_waits_a_minute_for_the_next_step_of_a_node(probe, virtual_clock):
+    update = Update(probe)
+    update.pending("applies", "a1")
+    await update.begin("a1")
+    await update.finish("a1")
+    update.deadline.has_passed, start = True, virtual_clock.now
+    with pytest.raises(TimeLimitReached):
+        await update.begin("a2")
+    assert virtual_clock.now - start == pytest.approx(60, abs=1)
