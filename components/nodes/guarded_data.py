@@ -52,7 +52,7 @@ class GuardedData:
             for name, volume in current_volumes(self._state).items()
             if volume.node_name not in retiring and name not in retired and self._was_used(volume)
         ]
-        self.resources = [item for item in (*machines, *volumes) if has_storage(item) and item.exists]
+        self.resources = [item for item in (*machines, *volumes) if has_storage(item)]
 
     def check_stack_file(self) -> Iterator[Finding]:
         """Yield an error for each guarded resource that the stack file would delete or replace.
@@ -85,7 +85,7 @@ class GuardedData:
 
     def _check_machines(self) -> Iterator[Finding]:
         causes = self._module.replaced_nodes(self._topology, self._entries)
-        machines = {name: vm for name, vm in self._state.machines.items() if vm.exists and self._has_run(vm)}
+        machines = {name: vm for name, vm in self._state.machines.items() if self._has_run(vm)}
         # The command must name the other nodes too, or their part of the change would stop it.
         names = [name for name in causes if name in machines]
         for name in (name for name in names if machines[name] in self.resources):
