@@ -103,7 +103,9 @@ class _Recorder:
         self._tests = defaultdict(dict)
         self._missing = defaultdict(set)
 
+    @pytest.hookimpl(trylast=True)
     def pytest_collection_finish(self, session):
+        """Start after the product is loaded, or the first test would pay for naming all lines that ran then."""
         for item in filter(is_recorded, session.items):
             self._missing[item.path].add(item)
         self._lines = _Lines()

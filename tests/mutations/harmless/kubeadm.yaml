@@ -7,8 +7,3 @@ equivalent:
     'poll never not holders': Without holders the loop is empty and the result is None too. The shortcut saves one list of the Nodes.
   talos_stacks/lifecycle/kubeadm_removal/revert.py:
     '_find_vip_problems never migration is None': Without a migration, no machine stays. The operand narrows the type.
-  talos_stacks/lifecycle/kubeadm_removal/successors.py:
-    'wait_until_interoperable always Unmet(*unmet, waiting_for)': The operand is an Unmet, which is always true.
-wording:
-  talos_stacks/lifecycle/kubeadm_removal/machine.py:
-    '_poll never isinstance(result, Unmet)': The wait is the same, but its messages do not say what it is for.

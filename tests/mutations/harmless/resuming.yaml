@@ -1,6 +1,4 @@
 equivalent:
-  components/update/unfinished_update.py:
-    'finish always credentials is not None': The assertion only narrows a type, because an update knows its secrets.
   talos_stacks/state/update_records.py:
     'of never not (is_unfinished or unchecked)': The targets are then unpacked, and limited to no nodes.
 wording:

@@ -6,8 +6,6 @@ equivalent:
     'apply_config unprotected pulumi.Output.secret(sent_config(stored.inputs, stored.outpu': The Talos SDK marks machine_configuration_input itself.
   components/inputs/plan.py:
     'filled_patches unprotected pulumi.Output.secret(pulumi.Output.all(**secrets).apply(fill': It derives from at least one result of require_secret.
-  components/relay/bootstrap.py:
-    'from_topology unprotected pulumi.Output.secret(config.get_secret(IDENTITY) or "")': The result of get_secret is already secret, and the empty text is only awaited.
   components/update/machines.py:
     'create_machines unprotected pulumi.Output.secret(deployed.nodes[name].text)': No resource gets this output. apply_config marks its own copy for a held node, and the other readers await it or remove the mark.
   components/update/secrets_rotation.py:
