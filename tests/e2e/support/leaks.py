@@ -26,7 +26,7 @@ CONFIDENTIAL = frozenset(
 PUBLIC = ("cert", "crt", "caCertificate", "clientCertificate")
 """Keys of certificates, which are marked as secret only because they are stored with their private keys."""
 MACHINE_FOLDERS = frozenset({"machines", "bmc", "kubeadm"})
-"""Folders with the simulated disks, which hold etcd's keys, with the BMCs' accounts, and with the kubeadm administrator's files."""
+"""Folders with the simulated disks and BMCs, which hold keys and accounts, and with the files of kubeadm."""
 CREDENTIAL_FILES = frozenset({"kubeconfig", "talosconfig", "passphrase", "factory.pem"})
 """Files of a lab that exist to hold a credential. They have mode 0600."""
 PROGRAM = b"pulumi-language-python-exec"
