@@ -190,6 +190,7 @@ def _cluster(values: Mapping[str, str], errors: list[str]) -> dict[str, Any]:
     if proxmox.is_for_proxmox(values):
         cluster["platform"] = {**cluster.get("platform", {}), "kind": "proxmox"}
         cluster.setdefault("images", {"default": {"extensions": ["siderolabs/qemu-guest-agent"]}})
+        cluster.setdefault("allowSchedulingOnControlPlanes", True)  # or the first worker would change the other node
         machines = proxmox.read_vms(values, errors)
     else:
         cluster["platform"] = {"kind": "bare-metal"}
