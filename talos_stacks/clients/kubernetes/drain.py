@@ -142,7 +142,7 @@ class LastPods:
         except KubernetesError as error:
             reason = f"its other pods cannot be read: {error.message}"
             return spared.is_stranded or self._can_wait(reference, spared, reason)
-        is_late = spared.deadline is not None and self._clock() >= spared.deadline
+        is_late = self._is_late(spared)
         if spared.is_stranded and is_late:
             reason = next(map(describe, filter(is_unschedulable, others)), "no other Node accepts that pod")
             raise NoNodeError(f"{self._describe_stop(reference)} cannot be scheduled: {reason}")
@@ -176,11 +176,15 @@ class LastPods:
         has_replacements = spared.replicas > 1 or self._guard.workloads[reference] > 1
         if has_replacements and others:
             has_no_node = _are_unschedulable(others)
-        else:
-            has_no_node = spared.replicas == 1 and not await placement.has_node_for(spared.pod)
+        else:  # A replacement that can still appear before the deadline is left to the scheduler.
+            is_due = spared.replicas == 1 or self._is_late(spared)
+            has_no_node = is_due and not await placement.has_node_for(spared.pod)
         template = (spared.controller.spec.get("template") or {}) if spared.controller else {}
         names_node = bool((template.get("spec") or {}).get("nodeName"))
         return has_no_node and not names_node and not await placement.is_bound(spared.pod)
+
+    def _is_late(self, spared: _Spared) -> bool:
+        return spared.deadline is not None and self._clock() >= spared.deadline
 
     def _describe_stop(self, reference: Reference) -> str:
         return f"{self._node}: the drain has stopped before the last ready pod of {reference}, because its replacement"
@@ -203,7 +207,7 @@ class LastPods:
             return True  # The check has not passed, and the pod is not ready after all this time.
 
     def _can_wait(self, reference: Reference, spared: _Spared, reason: str, *, is_hopeless: bool = False) -> bool:
-        if spared.deadline is None or (self._clock() < spared.deadline and not is_hopeless):
+        if spared.deadline is None or not (self._is_late(spared) or is_hopeless):
             return True
         self._report(progress.warning(self._node, f"no longer sparing the last ready pod of {reference}: {reason}"))
         return False

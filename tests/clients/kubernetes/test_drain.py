@@ -1,6 +1,7 @@
 """Draining a Node within disruption budgets and a timeout."""
 
 import asyncio
+from contextlib import nullcontext
 
 import pytest
 
@@ -190,3 +191,36 @@ async def test_drain_that_cannot_list_the_pods_fails() -> None:
     async with Api(fails=2).client() as client:
         with pytest.raises(DrainError, match="connection refused"):
             await drain(client, "a", timeout=0)
+
+
+@pytest.mark.parametrize(
+    ("is_ready_at_first", "is_ready_later", "crashes", "is_awaited"),
+    [(False, False, False, False), (True, False, True, False), (True, False, False, True), (True, True, True, True)],
+)
+async def test_protected_pod_is_left_behind_only_if_no_wait_can_help_it(
+    virtual_clock, is_ready_at_first, is_ready_later, crashes, is_awaited
+) -> None:
+    def set_status(is_ready: bool, crashes: bool) -> None:
+        state = {"waiting": {"reason": "CrashLoopBackOff"}} if crashes else {"running": {}}
+        api.pods[0]["status"] |= {
+            "conditions": [{"type": "Ready", "status": str(is_ready)}],
+            "containerStatuses": [{"name": "app", "restartCount": 0, "state": state}],
+        }
+
+    api = Api(pods=[pod("one", "a", owner="")], budget=0)
+    set_status(is_ready_at_first, crashes=False)
+    async with api.client() as client:
+        with pytest.raises(DrainError) if is_awaited else nullcontext():
+            await drain(client, "a", timeout=3, report=lambda _: set_status(is_ready_later, crashes))
+    assert api.evicted == []
+
+
+async def test_progress_names_only_two_of_many_pods_and_the_timeout_counts_from_the_start_of_the_drain(
+    virtual_clock,
+) -> None:
+    lines: list[str] = []
+    await asyncio.sleep(100)
+    async with Api(pods=[pod(f"pod-{index}", "a") for index in range(9)], budget=0).client() as client:
+        with pytest.raises(DrainError, match="after 5 s"):
+            await drain(client, "a", timeout=5, report=lines.append)
+    assert [line.count("default/pod-") for line in lines] == [2]
