@@ -256,11 +256,6 @@ class MachineUpdates(LocatedNodes):
         located = (self._located(node) for node in nodes if node.name in self._addresses)
         task = Outage(**outage_fields(self._topology, operation.node, [it for it in located if it.is_controlplane]))
         operation.prior = await prepare_power_off(
-            task,
-            self._credentials,
-            log_progress,
-            shut_down=False,
-            is_running=None,
-            holds_quorum_lock=operation.holds_quorum_lock,
+            task, self._credentials, log_progress, shut_down=False, holds_quorum_lock=operation.holds_quorum_lock
         )
         operation.may_be_cordoned = True

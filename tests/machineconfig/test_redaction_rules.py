@@ -66,6 +66,7 @@ def test_plaintext_that_looks_like_a_secret_is_hidden_on_both_sides(path, value)
     ("path", "value"),
     [
         ("machine.tolerations.0.key", "a"),
+        ("machine.tolerations.0.value", "a"),
         ("KubeletConfig.config.registerWithTaints.0.key", "a"),
         ("machine.extraArgs.authorization", "a"),
         ("machine.own", "kind: Secret"),

@@ -2,12 +2,16 @@
 
 import asyncio
 import time
+from unittest.mock import AsyncMock
 
 import pytest
+from talos_stacks.components.rollout import located_nodes
 from talos_stacks.components.rollout.located_nodes import MachineUpdates
 
 from talos_stacks.clients.kubernetes import DrainError
 from talos_stacks.clients.talos import NotReady
+from talos_stacks.lifecycle.locks import cluster_lock
+from talos_stacks.lifecycle.rollout.health import HEAD_START
 from talos_stacks.lifecycle.rollout.scheduler import RolloutStopped
 from tests.lifecycle.workload.workloads import POOL
 
@@ -134,3 +138,44 @@ async def test_dead_retiring_member_leaves_before_the_first_drain(stack):
     stack.node_settings = {"cp4": {"retire": True}}
     await Provider(stack).update("cp1")
     assert len(stack.memory.etcd.members) == 3 and stack.steps[-3:] == drained_for_update("cp1")
+
+
+async def test_leftover_cordons_are_removed_only_before_the_first_machine(stack, monkeypatch):
+    monkeypatch.setattr(located_nodes, "remove_leftover_cordons", remove := AsyncMock())
+    memory = stack.deploy(workers=2)
+    provider = Provider(stack)
+    await provider.update("w1")
+    await provider.update("w2")
+    assert [call.args[0] for call in remove.await_args_list] == [{memory["cp1"].address, memory["w2"].address}]
+
+
+async def test_quorum_lock_and_heartbeat_last_while_the_provider_changes_a_control_plane(stack):
+    memory = stack.deploy(control_planes=3)
+    provider = Provider(stack)
+    await provider.gates.begin(provider.node("cp1"))
+    await asyncio.sleep(31)
+    assert "the provider" in stack.log["info"][-1]
+    with pytest.raises(TimeoutError):
+        cluster_lock(memory.credentials).acquire()
+    await provider.gates.finish(provider.node("cp1"))
+    with cluster_lock(memory.credentials) as lock:
+        assert lock.is_locked
+
+
+async def test_drain_asks_neither_workers_nor_new_control_planes_about_etcd(stack):
+    memory = stack.deploy(control_planes=4)
+    memory.etcd.remove(memory["cp4"].member.id)
+    memory["cp4"].power_off()
+    stack.forget("cp4")
+    await Provider(stack).update("cp1")
+    assert stack.steps == drained_for_update("cp1")
+    assert memory.requests("Etcd* cp2") and not memory.requests("Etcd* w1")
+
+
+async def test_repair_of_an_unhealthy_worker_is_not_awaited_before_it_has_the_turn(stack):
+    memory = stack.deploy(workers=2)
+    memory["w2"].power_off()
+    memory.clock.later(5, memory["w2"].boot)
+    start = time.monotonic()
+    await Provider(stack).update("w1")
+    assert time.monotonic() - start < HEAD_START

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from talos_stacks.lifecycle.health.members import UNREACHABLE, EtcdCluster
+from talos_stacks.lifecycle.health.members import UNREACHABLE, EtcdCluster, MemberState
 from tests.lifecycle.health.etcd_views import member, views_of
 
 
@@ -104,3 +104,53 @@ def test_member_at_the_old_address_of_a_control_plane_gets_no_advice_to_reset_it
 def test_vote_is_reported_as_missing_only_if_that_is_known(states, ignored, missing):
     lines = cluster_of(states).describe_missing_votes(ignored)
     assert [nodes_in(line)[0] for line in lines] == missing
+
+
+@pytest.mark.parametrize(
+    ("states", "names"),
+    [
+        ("up up removed", ["cp3"]),
+        ("up up learner", []),
+        ("up up? removed", []),
+        ("leaderless leaderless removed", []),
+        ("removed removed", []),
+    ],
+)
+def test_node_counts_as_no_member_only_by_a_certain_member_list(states, names):
+    assert [view.name for view in cluster_of(states).non_members] == names
+
+
+@pytest.mark.parametrize(
+    ("view", "may_rejoin"), [({}, True), ({"responds": False}, False), ({"has_talos": False}, False)]
+)
+def test_rejoin_is_advised_only_for_a_talos_node_that_responds(view, may_rejoin):
+    *members, removed = views_of("up up removed")
+    (line,) = EtcdCluster.of([*members, replace(removed, **view)]).describe_missing_votes()
+    assert ("etcd rejoin cp3" in line) is may_rejoin
+
+
+@pytest.mark.parametrize(
+    ("states", "advice"),
+    [("stopped stopped", "talos-stacks up"), ("stopped unhealthy", "etcd members"), ("", "etcd members")],
+)
+def test_new_update_or_restore_is_advised_only_if_etcd_is_known_to_run_nowhere(states, advice):
+    (problem,) = cluster_of(states).member_list_problems()
+    assert advice in problem.hint
+
+
+def test_unknown_member_without_talos_gets_no_advice_to_reset_it():
+    *known, other = views_of("up up up?")
+    (doubt,) = EtcdCluster.of([*known, replace(other, has_talos=False, hint="add it to kubeadm.nodes")]).doubts()
+    assert doubt.hint == "add it to kubeadm.nodes"
+
+
+@pytest.mark.parametrize(
+    ("states", "hint"), [("up unhealthy", "talosctl logs etcd"), ("up silent", "check its console")]
+)
+def test_node_in_an_unknown_state_has_its_own_hint_or_a_general_one(states, hint):
+    assert [doubt.hint for doubt in cluster_of(states).doubts()] == [hint]
+
+
+@pytest.mark.parametrize(("hostname", "name"), [("cp2", "cp2"), ("", "an unnamed member")])
+def test_member_on_no_known_node_is_named_with_its_id(hostname, name):
+    assert MemberState(replace(member(2), hostname=hostname), None).name == f"{name} (0000000000000002)"

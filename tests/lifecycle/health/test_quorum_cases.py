@@ -1,6 +1,7 @@
 """The boundaries of the quorum check, which a random cluster rarely hits. The tables are about cp1."""
 
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -131,3 +132,17 @@ def test_outage_is_accepted_by_the_number_of_control_planes_that_stay(staying, r
 def test_kubeadm_control_planes_count_against_an_outage():
     nodes = [NodeRef("cp-1", "10.0.0.1"), KubeadmMachine("old-1", "10.0.0.2")]
     assert not is_outage_accepted(nodes, accept_loss=False)
+
+
+def test_rejection_names_the_non_voters_too():
+    decision = decide(GOES_DOWN, "up up removed")
+    assert not decision.allowed and "cp3" in decision.non_voters
+
+
+def test_node_whose_etcd_is_stopped_is_told_why_it_may_go_down():
+    assert "no vote is lost" in decide(GOES_DOWN, "stopped up").message
+
+
+def test_member_that_is_not_up_keeps_the_hint_of_its_view():
+    first, second, third = views_of("up up stopped")
+    assert check_quorum(GOES_DOWN, "cp1", [first, second, replace(third, hint="free its disk")]).hint == "free its disk"

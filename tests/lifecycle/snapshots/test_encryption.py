@@ -182,3 +182,10 @@ async def test_damaged_header_is_not_blamed_on_the_key():
 def test_recipient_with_a_typo_is_detected() -> None:
     wrong = RECIPIENT[:-1] + ("q" if RECIPIENT[-1] != "q" else "p")
     assert list(settings.invalid_recipients([RECIPIENT, wrong])) == [wrong]
+
+
+def test_size_is_that_of_the_checked_plaintext():
+    file = SnapshotFile(io.BytesIO(SNAPSHOT), "")
+    assert file.size == 0
+    file.check()
+    assert file.size == len(SNAPSHOT)

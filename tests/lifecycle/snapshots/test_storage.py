@@ -151,6 +151,7 @@ def test_transfers_have_time_for_a_slow_link() -> None:
         load(storage)
     upload, download = put.call_args.args[0], get.call_args.args[0]
     assert upload.client_options["timeout"] == "5m" and "read_timeout" not in upload.client_options
+    assert put.call_args.kwargs["max_concurrency"] == 4, "more parts at once would each miss that timeout"
     assert download.client_options["timeout"] == "1day" and download.retry_config["retry_timeout"] == timedelta(days=1)
 
 

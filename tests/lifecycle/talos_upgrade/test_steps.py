@@ -84,6 +84,10 @@ def test_staged_upgrade_uses_the_legacy_call() -> None:
     assert next_step(replace(TARGET, staged=True), BEFORE) is UpgradeStep.LEGACY_UPGRADE
 
 
+def test_node_that_cannot_stage_installs_before_its_reboot() -> None:
+    assert next_step(replace(TARGET, staged=True), replace(BEFORE, can_stage=False)) is UpgradeStep.INSTALL
+
+
 def all_states() -> list[UpgradeObservation]:
     markers = [
         None,

@@ -542,3 +542,8 @@ def test_yaml_error_does_not_quote_secret() -> None:
     with pytest.raises(FindingsError) as caught:
         read_texts({"admin.yaml": "token: 'hunter2\nb: c"})
     assert "hunter2" not in str(caught.value)
+
+
+def test_kube_proxy_flag_keeps_the_case_of_its_value() -> None:
+    files = converted(configuration(), f"{PROXY}detectLocalMode: NodeCIDR\n").files
+    assert at(patch(files, CONTROL_PLANES), "cluster/proxy/extraArgs/detect-local-mode") == "NodeCIDR"

@@ -97,3 +97,8 @@ def test_embedded_vals_reference_is_resolved_only_when_topf_does(
     assert read_source(tmp_path / "a", tmp_path, with_vals=True).secrets == ()
     (tmp_path / "a").write_text(f"url: '{value}'\nother: ref+vault://y")
     assert ("a:url", "hush") in read_source(tmp_path / "a", tmp_path, with_vals=True).secrets
+
+
+@pytest.mark.parametrize(("line", "masked"), [("8 chars.", "(secret)"), ("7 chars", "7 chars")])
+def test_line_of_a_secret_is_masked_alone_from_eight_characters_on(line: str, masked: str) -> None:
+    assert KnownSecrets({"file": f"first line\n  {line}\n"}).mask(f"at {line} in") == f"at {masked} in"
