@@ -4,7 +4,7 @@ from contextlib import nullcontext
 
 import pytest
 
-from talos_stacks.clients.kubernetes import drain
+from talos_stacks.clients.kubernetes import DrainError, drain
 from talos_stacks.clients.kubernetes.drain import DrainGuard, NoNodeError
 from talos_stacks.clients.kubernetes.objects import Reference
 from talos_stacks.clients.kubernetes.placement import PlacementChange
@@ -78,3 +78,14 @@ async def test_nodes_are_not_listed_for_a_replacement_that_starts_in_time(memory
     await drain_w1(memory, recorded=2)
     assert memory.workloads.ready_on(shop) == ["w2", "w2"]
     assert not memory.requests("list nodes")
+
+
+async def test_repair_spares_the_last_pod_until_the_others_have_left_although_a_replacement_has_no_room(memory):
+    shop = add_on_w1(memory, 3)
+    memory.workloads.capacity = 0
+    _, memory.kubernetes.protected, last = ({pod["metadata"]["name"]} for pod in memory.workloads.pods_of(shop))
+    memory.kubernetes.cordon("w1")
+    async with any_api(memory.control_planes, memory.credentials) as client:
+        with pytest.raises(DrainError, match=f"{last.pop()}: it stays until"):
+            await drain(client, "w1", timeout=5)
+    assert memory.workloads.ready_on(shop) == ["w1", "w1"]

@@ -167,8 +167,10 @@ async def test_drain_asks_neither_workers_nor_new_control_planes_about_etcd(stac
     memory.etcd.remove(memory["cp4"].member.id)
     memory["cp4"].power_off()
     stack.forget("cp4")
-    await Provider(stack).update("cp1")
-    assert stack.steps == drained_for_update("cp1")
+    provider = Provider(stack)
+    await provider.update("cp1")
+    await provider.update("w1")
+    assert stack.steps == drained_for_update("cp1", "w1")
     assert memory.requests("Etcd* cp2") and not memory.requests("Etcd* w1")
 
 

@@ -135,3 +135,20 @@ def test_each_page_of_a_bucket_must_be_in_its_place(chunk, number, page):
     check(whole)
     with pytest.raises(ValueError, match=f"page {number} is missing"):
         check(whole[: number * PAGE] + page.ljust(PAGE, b"\0") + whole[(number + 1) * PAGE :])
+
+
+def test_copy_of_a_page_in_another_place_does_not_stand_for_it():
+    whole = cluster_snapshot([], has_key_pages=True)
+    database = without_pages(whole[: 3 * PAGE] + whole[5 * PAGE : 6 * PAGE] + whole[4 * PAGE :], 5)
+    with pytest.raises(ValueError, match="page 5 is missing"):
+        require_all_pages(reader(database), lambda consume: consume(database))
+
+
+def test_file_that_ends_in_the_checksum_of_a_meta_page_is_damaged():
+    assert has_damaged_meta_page(reader(cluster_snapshot([])[: PAGE + 79]))
+
+
+def test_root_of_zeros_is_not_taken_for_a_database_without_buckets():
+    database = without_pages(cluster_snapshot([]), 2)
+    with pytest.raises(ValueError, match="not part of a bucket"):
+        require_all_pages(reader(database), lambda consume: consume(database))
