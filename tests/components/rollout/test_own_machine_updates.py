@@ -181,3 +181,11 @@ async def test_repair_of_an_unhealthy_worker_is_not_awaited_before_it_has_the_tu
     start = time.monotonic()
     await Provider(stack).update("w1")
     assert time.monotonic() - start < HEAD_START
+
+
+async def test_drain_of_the_only_control_plane_does_not_take_a_worker_for_its_peer(stack, monkeypatch):
+    monkeypatch.setattr(located_nodes, "prepare_power_off", prepare := AsyncMock(wraps=located_nodes.prepare_power_off))
+    stack.deploy(workers=2)
+    await Provider(stack).update("cp1")
+    assert [node.name for node in prepare.await_args.args[0].control_planes] == ["cp1"]
+    assert stack.steps == drained_for_update("cp1")
