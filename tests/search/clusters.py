@@ -35,7 +35,7 @@ class Cluster:
         return [name for name in self.addresses if "cp" in name]
 
     def topology(self, recipient: str) -> Json:
-        """Return the cluster in the stack file. All stacks share their backup settings and key."""
+        """Return the cluster in the stack file. All stacks share the key of their backups."""
         return {
             "name": self.name,
             "versions": dict(DEFAULT),
@@ -44,7 +44,7 @@ class Cluster:
             "platform": {"kind": "bare-metal"},
             "allowSchedulingOnControlPlanes": True,
             "rollout": {"timeout": 60},
-            "backup": {"recipients": [recipient], "to": "backups"},
+            "backup": {"recipients": [recipient], "to": f"backups/{self.name}"},
             "nodes": [self.entry(name) for name in self.addresses],
         }
 
