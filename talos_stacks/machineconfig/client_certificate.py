@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from talos_stacks.machinery.clients import BACKDATED, certificate_expiry, certificate_start
+from talos_stacks.machinery.clients import certificate_expiry, certificate_start
 from talos_stacks.machinery.pki import CLIENT_LIFETIME, client_certificate
 from talos_stacks.machinery.secrets import KeyPair
 
@@ -27,7 +27,7 @@ def renew_if_due(
     if moment + lifetime <= certificate_expiry(crt):
         return None
     try:
-        renewed = client_certificate(ca, *subject, lifetime=BACKDATED + lifetime, now=moment - BACKDATED)
+        renewed = client_certificate(ca, *subject, lifetime=lifetime, now=moment)
     except ValueError:  # the original message could contain part of the key
         raise ValueError("the CA cannot be read") from None
     return renewed.crt, renewed.key

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
 lazy from cryptography import x509
 lazy from cryptography.hazmat.primitives.hashes import SHA256
@@ -10,9 +10,6 @@ lazy from cryptography.hazmat.primitives.hashes import SHA256
 from talos_stacks.machinery.secrets import Bundle, KeyPair, encode_pem
 lazy from talos_stacks.machinery.pki import client_certificate
 lazy from talos_stacks.machinery.yaml.emit import dump
-
-BACKDATED = timedelta(minutes=5)
-"""How far a certificate is backdated, to allow for nodes whose clocks are behind."""
 
 
 @dataclass(frozen=True)
@@ -42,10 +39,9 @@ def issue_identity(ca: KeyPair, role: str, lifetime: timedelta, now: datetime | 
 
     Raises ValueError if the CA is invalid or expires before the certificate would. The message contains no secret.
     """
-    moment = (now or datetime.now(UTC)).replace(microsecond=0)
     try:
         ca_expiry = certificate_expiry(ca.crt)
-        pair = client_certificate(ca, role, lifetime=BACKDATED + lifetime, now=moment - BACKDATED)
+        pair = client_certificate(ca, role, lifetime=lifetime, now=now)
         certificate = x509.load_pem_x509_certificate(pair.crt.encode())
     except ValueError:
         raise ValueError("the Talos CA cannot be parsed") from None

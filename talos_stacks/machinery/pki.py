@@ -25,6 +25,8 @@ from talos_stacks.machinery.secrets import Bundle, KeyPair
 SERVER_AUTH, CLIENT_AUTH = ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH
 CA_LIFETIME = timedelta(hours=87600)
 CLIENT_LIFETIME = timedelta(hours=8760)
+BACKDATED = timedelta(minutes=5)
+"""How long before its issue a client certificate is valid, because the clock of a node may be behind."""
 _LETTERS = "0123456789abcdefghijklmnopqrstuvwxyz"
 _RSA_BITS = 4096
 _DEFAULT_CONTRACT = str(LAST_V1ALPHA1_CONTRACT)
@@ -116,7 +118,8 @@ def client_certificate(
 ) -> KeyPair:
     """Issue a client certificate with a new key of the CA's key type. Raises ValueError if the CA is invalid."""
     subject, key = subject_name(organization, common_name), _generate_key_like(read_key(ca.key))
-    return issue_certificate(ca, key, subject, [CLIENT_AUTH], now=now or datetime.now(UTC), lifetime=lifetime)
+    start = (now or datetime.now(UTC)) - BACKDATED
+    return issue_certificate(ca, key, subject, [CLIENT_AUTH], now=start, lifetime=BACKDATED + lifetime)
 
 
 def issue_certificate(

@@ -7,7 +7,7 @@ import pytest
 from talos_stacks.machineconfig.client_certificate import renew_if_due
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.machinery.clients import certificate_expiry
-from talos_stacks.machinery.pki import client_certificate
+from talos_stacks.machinery.pki import BACKDATED, client_certificate
 
 ISSUED = datetime(2030, 1, 1, 12, tzinfo=UTC)
 CA = generate_secrets("v1.6", now=ISSUED).os
@@ -29,7 +29,7 @@ def test_renewed_certificate_lasts_a_year() -> None:
 
 
 def test_short_lived_certificate_keeps_its_lifetime() -> None:
-    short = client_certificate(CA, now=ISSUED, lifetime=timedelta(days=3))
+    short = client_certificate(CA, now=ISSUED, lifetime=timedelta(days=3) - BACKDATED)
     successor_pair = renew_if_due(short.crt, CA.crt, CA.key, ISSUED + YEAR)
     assert successor_pair is not None and certificate_expiry(successor_pair[0]) == ISSUED + YEAR + timedelta(days=3)
 

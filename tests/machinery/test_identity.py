@@ -8,7 +8,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from talos_stacks.machinery import KeyPair, generate_secrets
-from talos_stacks.machinery.clients import BACKDATED, issue_identity
+from talos_stacks.machinery.clients import issue_identity
+from talos_stacks.machinery.pki import BACKDATED
 from talos_stacks.topology.talos_access import TALOS_ROLES
 
 NOW = datetime(2030, 1, 1, 12, tzinfo=UTC)

@@ -76,6 +76,7 @@ def test_client_certificate_is_admin_and_signed_by_ca(bundle: Bundle) -> None:
     client = certificate(pair.crt)
     client.verify_directly_issued_by(certificate(bundle.os.crt))
     assert client.subject.rfc4514_string() == "O=os:admin"
+    assert client.not_valid_before_utc == now - timedelta(minutes=5)
     assert client.not_valid_after_utc == now + timedelta(hours=8760)
     assert pem_label(pair.key) == "ED25519 PRIVATE KEY"
 
