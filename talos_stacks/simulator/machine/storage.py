@@ -230,10 +230,11 @@ class ReplicatedStorage:
         elif event == JournalEvent.PLANNED_SHUTDOWN and (node := self.nodes.get(name)):
             node.is_shut_down = True
         elif self._enabled and event in (*_STOPS, *_REMOVALS) and (node := self.nodes.get(name)):
-            self._on_stopped(name, node, is_removed=event in _REMOVALS)
+            keeps_config = "STATE" not in (entry.get("labels") or ["STATE"])
+            self._on_stopped(name, node, is_removed=event in _REMOVALS, keeps_config=keeps_config)
             if event in _REMOVALS and self._erases_replicas(entry):
                 self._on_erased(name, node)
-                self._erase_longhorn_disk(name, keeps_config=entry.get("labels") == ["EPHEMERAL"])
+                self._erase_longhorn_disk(name, keeps_config=keeps_config)
 
     def _erases_replicas(self, removal: Entry) -> bool:
         if self.longhorn_disks[removal["machine"]].is_user_volume:
@@ -280,11 +281,12 @@ class ReplicatedStorage:
             self.serials.setdefault(name, len(self.serials) + 1)
             self._on_change(name)
 
-    def _on_stopped(self, name: str, node: StorageNode, *, is_removed: bool) -> None:
+    def _on_stopped(self, name: str, node: StorageNode, *, is_removed: bool, keeps_config: bool) -> None:
         if node.started is not None and self.layout().systems:
             self._journal.record(JournalEvent.PODS_KILLED, name)
         if node.is_up or is_removed:
-            self._schedule(node, (lambda: self._forget(name)) if is_removed else None)
+            leaves_cluster = is_removed and not keeps_config
+            self._schedule(node, partial(self._forget, name) if leaves_cluster else None)
         node.is_up = False
         # Only a destroy removes nodes without a cordon, and it is meant to erase the data.
         is_destroyed = is_removed and node.hostname not in self.cordoned

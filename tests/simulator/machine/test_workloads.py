@@ -145,6 +145,14 @@ async def test_longhorn_does_not_use_an_erased_disk_again(workers: Workers, name
     assert disk()["diskUUID"] != recorded and disk()["conditions"] == [{"type": "Ready", "status": "True"}]
 
 
+async def test_volume_stays_degraded_however_long_an_erased_node_takes_to_return(workers: Workers) -> None:
+    workers.start("longhorn", "abcd")
+    workers.journal.record(JournalEvent.RESET, "a", labels=["EPHEMERAL", "ETCD"])
+    workers.journal.record(JournalEvent.RESET, "b", labels=["EPHEMERAL", "STATE"])
+    await until(lambda: "b" not in workers.storage.nodes, "the rebuild elsewhere")
+    assert workers.storage.nodes["a"].healthy_since is None
+
+
 async def test_longhorn_counts_a_stopped_replica_on_an_erased_disk(workers: Workers) -> None:
     workers.start("longhorn")
     workers.storage.set_detached_replica("a", True)
