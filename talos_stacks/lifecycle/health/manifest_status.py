@@ -91,11 +91,10 @@ async def unloaded_manifests(client: Client, shown: Container[str] | None = None
     suspects = [key for key, resource in listed.items() if _may_be_outdated(resource, declared.get(key), config)]
     if not (missing or suspects):
         return []
-    whole_log = await propagation.read_log(client, ".+")
-    log = [entry for entry in whole_log if entry.controller == _LOADER]
+    log = await propagation.read_log(client, _LOADER)
     failure = _last_failure(log, config.changed)
     # A controller that is busy or failing logs regularly. After a quiet period, the content was already the same.
-    if not await is_recent(client, max([config.changed, *(entry.time for entry in log)]), whole_log):
+    if not await is_recent(client, max([config.changed, *(entry.time for entry in log)])):
         suspects = []
     progress = [entry.message for entry in log if entry.time > (failure.time if failure else config.changed)]
     unmet = []

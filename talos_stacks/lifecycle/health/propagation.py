@@ -44,14 +44,15 @@ async def is_pending(client: Client, source: Resource, acted: float) -> bool:
     return changed_since(source, acted) and await is_recent(client, source.changed)
 
 
-async def is_recent(client: Client, moment: float, log: Sequence[LogEntry] = ()) -> bool:
+async def is_recent(client: Client, moment: float) -> bool:
     """Return whether a controller may still be reacting to what happened at a moment on the machine's clock.
 
-    Only os:admin may read that clock. Without it, a line of ``log`` can still show that the moment is long past.
+    Only os:admin may read that clock. Without it, a line of the log can still show that the moment is long past.
+    Raises TalosError.
     """
     now = await clocks.node_time(client)
     if now is None:
-        return all(entry.time - moment <= _MAX_CONTROLLER_DELAY for entry in log)
+        return all(entry.time - moment <= _MAX_CONTROLLER_DELAY for entry in await read_log(client, ".+"))
     return -_CLOCK_RESOLUTION <= now.timestamp() - moment <= _MAX_CONTROLLER_DELAY
 
 
