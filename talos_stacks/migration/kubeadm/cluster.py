@@ -11,7 +11,7 @@ from talos_stacks.machinery.releases.versions import ImageRef, Version
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.conversion_report import CONTROL_PLANES, ConversionBuilder
 from talos_stacks.migration.kubeadm.nodes import control_plane_addresses
-from talos_stacks.migration.kubeadm.objects import normalize_host, normalize_subnet, parse_version
+from talos_stacks.migration.kubeadm.objects import normalize_subnet, parse_version
 from talos_stacks.migration.kubeadm.source_cluster import SourceCluster
 from talos_stacks.migration.kubeadm.static_pods import StaticPod
 from talos_stacks.topology.addresses import is_unassignable
@@ -100,8 +100,8 @@ def convert_endpoint(existing: SourceCluster, out: ConversionBuilder) -> None:
         message = "is missing, so clients use a single control plane node that will be removed"
         out.reject(location, NOTHING, message, _endpoint_hint(existing))
         return
-    host, _ = _split_endpoint(existing)
-    if _is_single_machine(host.strip("[]"), existing):
+    host = config.endpoint_host
+    if _is_single_machine(host, existing):
         message = "is served only by kubeadm machines, so it stops working when they are removed"
         out.reject(location, text, message, _endpoint_hint(existing), "controlPlaneEndpoint")
         return
@@ -121,17 +121,9 @@ def supported_endpoint(existing: SourceCluster) -> SplitResult | None:
 
 def endpoint_url(existing: SourceCluster) -> str:
     """Return ``controlPlaneEndpoint``, which must be set, as a URL with an explicit port."""
-    host, port = _split_endpoint(existing)
-    host = f"[{host}]" if ":" in host and not host.startswith("[") else host
-    return f"https://{host}:{port}"
-
-
-def _split_endpoint(existing: SourceCluster) -> tuple[str, str]:
-    text = existing.configuration.endpoint
-    host, colon, port = text.rpartition(":")
-    if not colon or (text.count(":") > 1 and not host.endswith("]")):
-        host, port = text, ""
-    return normalize_host(host), str(int(port)) if port else _api_server_port(existing)
+    config = existing.configuration
+    host = f"[{config.endpoint_host}]" if ":" in config.endpoint_host else config.endpoint_host
+    return f"https://{host}:{config.endpoint_port or _api_server_port(existing)}"
 
 
 def is_loopback(host: str) -> bool:
@@ -170,8 +162,8 @@ def _convert_bind_port(existing: SourceCluster, out: ConversionBuilder) -> None:
     init, port = existing.first("InitConfiguration"), _bind_port(existing)
     has_flag = any(flag.name == "secure-port" for flag in existing.configuration.components["apiServer"].arguments)
     if init and port and str(port) != _PORT and not has_flag and not api_servers_by_tag(existing):
-        out.patch(CONTROL_PLANES, ("cluster", "controlPlane", "localAPIServerPort"), port)
-        out.carry(init.location("localAPIEndpoint", "bindPort"), port, "cluster.controlPlane.localAPIServerPort")
+        path = ("cluster", "controlPlane", "localAPIServerPort")
+        out.copy(init.location("localAPIEndpoint", "bindPort"), port, CONTROL_PLANES, path, port)
 
 
 def _convert_networks(existing: SourceCluster, out: ConversionBuilder) -> None:

@@ -19,8 +19,8 @@ SECTIONS = {
 }
 """The binary of each component, keyed by its section name in the ClusterConfiguration and in Talos."""
 _VERSIONS = ("kubeadm.k8s.io/v1beta3", "kubeadm.k8s.io/v1beta4")
-_ENDPOINT = re.compile(r"([\w.-]+|\[[0-9a-f:.]+\])(:[0-9]*)?|[0-9a-f]*(:[0-9a-f.]*){2,}", re.IGNORECASE)
-"""A name or an address with an optional port, or an IPv6 address without brackets."""
+_HOST_AND_PORT = re.compile(r"([\w.-]+|\[[0-9a-f:.]+\])(?::([0-9]*))?", re.IGNORECASE)
+_IPV6 = re.compile(r"[0-9a-f]*(:[0-9a-f.]*){2,}", re.IGNORECASE)
 _COMPONENT = frozenset({"extraArgs", "extraVolumes", "extraEnvs"})
 _IMAGE = frozenset({"imageRepository", "imageTag"})
 _ETCD = {"dataDir", "extraArgs", "extraEnvs", "serverCertSANs", "peerCertSANs", *_IMAGE}
@@ -97,8 +97,7 @@ class ClusterConfiguration:
         self.kubernetes_version = self.text("kubernetesVersion")
         self.cluster_name = self.text("clusterName") or "kubernetes"
         self.endpoint = self.text("controlPlaneEndpoint")
-        if self.endpoint and not _ENDPOINT.fullmatch(self.endpoint):
-            self._reject(("controlPlaneEndpoint",), f"{show(self.endpoint)} is not a host with an optional port")
+        self.endpoint_host, self.endpoint_port = self._split_endpoint()
         self.certificates = posixpath.normpath(self.text("certificatesDir") or "/etc/kubernetes/pki")
         self.image_repository = self.text("imageRepository") or "registry.k8s.io"
         self.pod_subnet = self.text("networking", "podSubnet")
@@ -152,6 +151,17 @@ class ClusterConfiguration:
 
     def _reject(self, path: tuple[str | int, ...], message: str) -> None:
         self._findings.append(Finding(self.location(*path), message, "correct it, as kubeadm rejects it too"))
+
+    def _split_endpoint(self) -> tuple[str, int | None]:
+        """Return the host without brackets, and the port if there is one (ParseHostPort in kubeadm's util)."""
+        if not self.endpoint or _IPV6.fullmatch(self.endpoint):
+            return self.endpoint.lower(), None
+        if match := _HOST_AND_PORT.fullmatch(self.endpoint):
+            port = int(match[2]) if match[2] else None
+            if port is None or 0 < port < 2**16:
+                return normalize_host(match[1].strip("[]")), port
+        self._reject(("controlPlaneEndpoint",), f"{show(self.endpoint)} is not a host with an optional port")
+        return "", None
 
     def _component(self, name: str) -> Component:
         path = ("etcd", "local") if name == "etcd" else (name,)

@@ -73,8 +73,8 @@ def convert_api_server(existing: SourceCluster, talos: Version, out: ConversionB
     _convert_oidc(arguments, out)
     if port := arguments.get("secure-port"):
         number = int(port[0].value) if port[0].value.isdecimal() else port[0].value
-        out.patch(CONTROL_PLANES, ("cluster", "controlPlane", "localAPIServerPort"), number)
-        out.carry(port[0].location, port[0].value, "cluster.controlPlane.localAPIServerPort")
+        path = ("cluster", "controlPlane", "localAPIServerPort")
+        out.copy(port[0].location, port[0].value, CONTROL_PLANES, path, number)
     replaced = {argument.value for name in _FILES for argument in arguments.get(name, ())}
     ComponentConverter(running, out, special, frozenset(replaced)).convert()
     _report_changed_defaults(existing, arguments, out)
@@ -134,8 +134,8 @@ def check_etcd_servers(argument: Argument, out: ConversionBuilder) -> None:
 
 def _convert_audit_policy(existing: SourceCluster, argument: Argument, out: ConversionBuilder) -> None:
     policy = existing.document("audit.k8s.io/Policy", argument, "apiServer.audit-policy-file", out)
-    if policy is not None and out.patch(CONTROL_PLANES, ("cluster", "apiServer", "auditPolicy"), policy):
-        out.carry(argument.location, argument.value, "cluster.apiServer.auditPolicy")
+    if policy is not None:
+        out.copy(argument.location, argument.value, CONTROL_PLANES, ("cluster", "apiServer", "auditPolicy"), policy)
 
 
 def _convert_admission(existing: SourceCluster, argument: Argument, out: ConversionBuilder) -> None:
@@ -152,8 +152,8 @@ def _convert_admission(existing: SourceCluster, argument: Argument, out: Convers
         for plugin in plugins
         if "configuration" in plugin
     ]
-    if inline and out.patch(CONTROL_PLANES, _ADMISSION, inline):
-        out.carry(argument.location, argument.value, "cluster.apiServer.admissionControl")
+    if inline:
+        out.copy(argument.location, argument.value, CONTROL_PLANES, _ADMISSION, inline)
 
 
 def _report_changed_defaults(
@@ -225,8 +225,7 @@ def _convert_scheduler_config(existing: SourceCluster, argument: Argument, out: 
     document = existing.document("KubeSchedulerConfiguration", argument, "scheduler.config", out)
     if document is not None:
         config = {key: value for key, value in document.items() if key not in _SCHEDULER_FIELDS_SET_BY_TALOS}
-        if out.patch(CONTROL_PLANES, ("cluster", "scheduler", "config"), config):
-            out.carry(argument.location, argument.value, "cluster.scheduler.config")
+        out.copy(argument.location, argument.value, CONTROL_PLANES, ("cluster", "scheduler", "config"), config)
 
 
 def reject_external_etcd(existing: SourceCluster, out: ConversionBuilder) -> None:

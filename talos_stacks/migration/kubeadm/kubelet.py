@@ -94,8 +94,8 @@ def _copy_field(document: Object, field: str, out: ConversionBuilder) -> None:
     location, value = document.location(field), document.value[field]
     if any(isinstance(item, str) and item.startswith("/") for _, item in walk(value)):
         out.reject(location, value, MISSING_HOST_PATH, "waive this to drop it", f"kubelet.{field}")
-    elif out.patch(NODES, (*_CONFIG, field), value):
-        out.carry(location, value, ".".join((*_CONFIG, field)))
+    else:
+        out.copy(location, value, NODES, (*_CONFIG, field), value)
 
 
 def _convert_seccomp(existing: SourceCluster, document: Object | None, out: ConversionBuilder) -> None:
@@ -144,8 +144,7 @@ def _convert_extra_args(existing: SourceCluster, out: ConversionBuilder) -> None
             elif holds_secret(name, value):
                 out.reject_secret(location, f"--{name}", f"kubelet.{name}")
             else:
-                out.patch(NODES, ("machine", "kubelet", "extraArgs", name), value)
-                out.carry(location, value, f"machine.kubelet.extraArgs.{name}")
+                out.copy(location, value, NODES, ("machine", "kubelet", "extraArgs", name), value)
 
 
 def _is_default(value: object) -> bool:
@@ -167,8 +166,7 @@ def _convert_cluster_dns(document: Object, config: ClusterConfiguration, out: Co
     if set(servers) <= {str(subnet.network_address + 10) for subnet in subnets}:
         out.carry(document.location("clusterDNS"), ", ".join(servers), "is also Talos's default")
         return
-    out.patch(NODES, ("machine", "kubelet", "clusterDNS"), servers)
-    out.carry(document.location("clusterDNS"), ", ".join(servers), "machine.kubelet.clusterDNS")
+    out.copy(document.location("clusterDNS"), ", ".join(servers), NODES, ("machine", "kubelet", "clusterDNS"), servers)
 
 
 def _convert_cluster_domain(document: Object, config: ClusterConfiguration, out: ConversionBuilder) -> None:
@@ -248,8 +246,7 @@ def _convert_max_pods(node: Object, out: ConversionBuilder) -> None:
     value: str | int = actual
     if not get(out.patches, NODES, *path):
         path, value = (*_KUBELET, "extraConfig", "maxPods"), int(actual)
-    out.patch(node_patch(successor_name(node, out)), path, value)
-    out.carry(node.location("status", "capacity", "pods"), actual, ".".join(path))
+    out.copy(node.location("status", "capacity", "pods"), actual, node_patch(successor_name(node, out)), path, value)
 
 
 def _report_resources(node: Object, out: ConversionBuilder) -> None:

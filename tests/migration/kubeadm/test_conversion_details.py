@@ -498,6 +498,8 @@ def test_usual_input_adds_no_change_and_no_patch(documents: list[Json], changes:
         ([], {"networking__serviceSubnet": "10.0.0.0/33"}, "networking.serviceSubnet: *is not a list of subnets"),
         ([], {"controlPlaneEndpoint": "https://lb.example.net:6443"}, "controlPlaneEndpoint: *is not a host"),
         ([], {"controlPlaneEndpoint": "lb.example.net:https"}, "controlPlaneEndpoint: *is not a host"),
+        ([], {"controlPlaneEndpoint": "lb.example.net:0"}, "controlPlaneEndpoint: *is not a host"),
+        ([], {"controlPlaneEndpoint": "lb.example.net:65536"}, "controlPlaneEndpoint: *is not a host"),
         ([], {"scheduler__extraArgs": ["v=2"]}, "scheduler.extraArgs[0]: has no name"),
         ([], {"scheduler__extraArgs": [{"value": "2"}]}, "scheduler.extraArgs[0]: has no name"),
         ([json.loads(configuration())], {}, "exactly one ClusterConfiguration is needed, found: kubeadm.yaml, 1.yaml"),
