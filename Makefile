@@ -63,7 +63,7 @@ test-integration: setup $(TEST_TOOLS) ## run the other tests of every submission
 
 # Hypothesis marks its own tests, which then draw new examples too.
 .PHONY: test-search
-test-search: setup $(TEST_TOOLS) $(if $(TESTS),,default-kubernetes) ## run the searches with a fresh seed, before a release: make test-search [TESTS=tests/search] [SEED=7] [N=10]
+test-search: setup $(TEST_TOOLS) ## run the searches with a fresh seed, before a release: make test-search [TESTS=tests/search] [SEED=7] [N=10]
 	@export SEED=$(or $(SEED),$$RANDOM); echo "==> the seed is $$SEED"; $(PYTEST) $(JUNIT) -m "search or hypothesis" $(TESTS)
 
 PULUMI_TESTS := $(addprefix tests/e2e/test_,$(addsuffix .py,tutorial released_state upgrade repairs))
@@ -158,11 +158,6 @@ kubernetes: setup ## find the Kubernetes control planes for LAB_KUBERNETES=real 
 .PHONY: tested-kubernetes
 tested-kubernetes: setup
 	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.33 v1.34
-
-# Only a search runs a new cluster's version, which .ci/install does not provide.
-.PHONY: default-kubernetes
-default-kubernetes: setup
-	@$(BIN)/python -m talos_stacks.simulator.tools.kubernetes v1.36
 
 .PHONY: talos-diff
 talos-diff: setup ## report what a Talos release changes for this project: make talos-diff TALOS=../talos TAG=v1.16.0 [SINCE=v1.15.0] [EXTENSIONS=../extensions] [OVERLAYS=../overlays]
