@@ -14,8 +14,8 @@ EVERY_COMMIT = TIERS[:2]
 _MARKERS = {
     "search": ("search", "a search, or a grid of which every submission runs a sample; it runs before a release"),
     "stack": ("integration", "a story, which deploys a whole stack with Pulumi in a lab"),
-    "slow": ("integration", "runs for every submission, but takes too long for `make test`"),
     "needs": ("integration", "needs(tool) asks for a tool that `make test` does not build"),
+    "slow": ("integration", "runs for every submission, but takes too long for `make test`"),
 }
 """The tier and the meaning of each marker. If a test has several, the first one here decides."""
 _COUNTS = pytest.StashKey[Counter]()
