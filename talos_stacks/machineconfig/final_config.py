@@ -282,6 +282,8 @@ class FinalConfig:
         return replace(finding, also=((problem.subject,),)) if problem.subject else finding
 
     def is_about_placeholder(self, finding: Finding) -> bool:
+        if self._lacks_key(finding.location):
+            return False
         for patch in self.patches:
             if patch.file == finding.location.file and patch.is_secret:
                 rows = enumerate(patch.text.split("\n"), 1)
@@ -290,6 +292,14 @@ class FinalConfig:
                     for number, row in rows
                 )
         return False
+
+    def _lacks_key(self, location: Location) -> bool:
+        """No secret can supply a missing key, although its finding has the line of the map, where a secret may be."""
+        try:
+            parent = value_at(self.documents[location.document], location.path[:-1])
+            return isinstance(parent, dict) and location.path[-1] not in parent
+        except LookupError:
+            return False
 
     def is_secret_at(self, title: str, path: Path, value: object) -> bool:
         """Return whether a value only stands in for a secret, so that nothing can be compared with it."""

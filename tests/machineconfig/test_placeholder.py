@@ -24,6 +24,7 @@ from talos_stacks.machineconfig.sources import Sources
 from talos_stacks.machinery import generate_configuration
 from talos_stacks.machinery.yaml.load import load
 from tests.machineconfig.awkward_texts import AWKWARD_TEXTS
+from tests.machineconfig.queries import findings_of
 from tests.machineconfig.stacks import check_patches, render_errors, rendered, stack, write
 
 P = placeholder("a")
@@ -213,6 +214,12 @@ def test_finding_shows_everything_except_the_secret(text: str, expected: str, tm
     lines = [str(finding) for finding in check_patches(topology, {"cp1": rendered(topology, "cp1", tmp_path)})]
     assert any(expected in line for line in lines), lines
     assert not any(P in line or "a secret value" in line for line in lines)
+
+
+def test_missing_key_is_reported_although_its_map_begins_in_the_line_of_a_secret(tmp_path: Path) -> None:
+    patch = '{apiVersion: v1alpha1, kind: KubeAuthenticationWebhookConfig, version: {{ secret("a") | flow }} }\n'
+    (finding,) = findings_of(tmp_path, patch)
+    assert "kubeconfig is missing" in finding
 
 
 def test_patch_repr_hides_secret_values() -> None:
