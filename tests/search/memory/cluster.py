@@ -63,6 +63,8 @@ def budget_forbids_eviction(world):
 
 
 def has_last_replica(world):
+    """Longhorn turns its health check on, whose default timeout is longer than the virtual clock may run."""
+    world.monkeypatch.setattr("talos_stacks.lifecycle.node.kubernetes_node.DEFAULT_TIMEOUT", 120.0)
     add_replica(world.memory, "w1")
 
 

@@ -155,6 +155,8 @@ class History:
         memory.after("*", strike, times=ALWAYS)
 
     def _converge(self):
+        if self._updates.has_outdated_blank_machine(self._commit):
+            self._update()  # It joins with the image on its disk, and the next update upgrades it.
         if not self._update().is_success:
             yield "nothing is in the way of the last update, but it fails"
             return

@@ -99,4 +99,15 @@ EXAMPLES = {
         attempts=(Attempt(Reaction.REVERT),),
         uses_control_plane=True,
     ),
+    "correction-of-the-workers-beside-a-needed-control-plane": Scenario(
+        workers=3,
+        at_once=1,
+        workloads=(Workload("db", replicas=3, one_per_node=False, min_ready_seconds=1),),
+        kind=Kind.REBOOT,
+        fault=Fault(Effect.NO_RUNTIME, ("db",), ("w1", "w2"), delay=4.5),
+        attempts=(Attempt(Reaction.RIGHT, Kind.CONFIG), Attempt(Reaction.RIGHT, Kind.CONFIG, skips=("cp1",))),
+        uses_control_plane=True,
+        start_seconds=0.3,
+        is_reboot_noticed=False,
+    ),
 }

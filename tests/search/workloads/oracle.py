@@ -4,13 +4,14 @@
 2. While a workload is short, no node that the rollout had not changed goes down, unless its drain costs no ready pod.
    No repetition or wrong correction takes the ready pods of a short workload from a further node.
 3. A revert or a right correction goes through, and starts where pods are stuck.
-4. A healthy cluster is never stopped.
+   A control plane with a pod that is needed goes down only for the kind of step that it has already taken.
+4. A healthy cluster is never stopped, unless the last pod of a rolling update starts after the timeout.
 """
 
 from collections import Counter, defaultdict
 
 from talos_stacks.clients.kubernetes.pods import is_ready
-from tests.search.workloads.scenario import Attempt, Effect, Incident, Reaction
+from tests.search.workloads.scenario import Attempt, Effect, Incident, Kind, Reaction
 from tests.search.workloads.world import World
 
 _REPAIRS = (Reaction.REVERT, Reaction.RIGHT)
@@ -79,7 +80,7 @@ class Oracle:
         self._tell(f"{self._title} ends: {error or 'success'}")
         if not error:
             self._judge_success()
-        elif not world.fault and not world.dead:
+        elif not world.fault and not world.dead and not self._awaits_end_of_rolling_update():
             self._violate(4, f"has failed in a healthy cluster: {error}")
         if self._can_repair():
             self._judge_repair(error, stuck)
@@ -100,12 +101,24 @@ class Oracle:
     def _judge_repair(self, error, stuck):
         # A pod that no Node accepts any longer stays, unless the config changes its label. No config here has labels.
         keeps_last_pod = self._world.fault.effect is Effect.LOST_LABEL and "replacement cannot be scheduled" in error
-        if error and not keeps_last_pod:
+        if error and not keeps_last_pod and not self._spares_control_plane(error):
             self._violate(3, f"has failed: {error}")
         first = [name for name in self._order if name != "cp1"][: self._scenario.at_once]
         may_have_moved = self._scenario.uses_control_plane  # The control plane goes first, and its drain moves pods.
         if first and stuck and not may_have_moved and stuck.isdisjoint(first):
             self._violate(3, f"has begun with {first}, but the pods are stuck on {sorted(stuck)}")
+
+    def _spares_control_plane(self, error):
+        """Nothing tells a correction of another kind from a further change, whose drain would cost a ready pod."""
+        kinds = self._world.pending.get("cp1")
+        is_other_kind = kinds not in ([Kind.LIVE_CONFIG], [self._scenario.kind])
+        is_needed = any("cp1" in self._ready_on(name) for name in self._find_short() if not self._is_daemon_set(name))
+        return "cp1 was not changed" in error and is_other_kind and is_needed
+
+    def _awaits_end_of_rolling_update(self):
+        """Once no old pod is left, Kubernetes shows no update that could account for the pod that is starting."""
+        controllers = (self._world.controllers[name] for name in self._rolling if self._unready_on(name))
+        return any(item["status"]["updatedReplicas"] == item["spec"]["replicas"] for item in controllers)
 
     def _judge_beginning(self, node, short, is_live):
         serving = {name for name in self._world.controllers if node in self._ready_on(name)}

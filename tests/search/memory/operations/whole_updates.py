@@ -39,6 +39,13 @@ class WholeUpdates:
         for module, gate in _GATES_FOR_DEVICES:
             world.monkeypatch.setattr(module, gate.__name__, lambda *_, gate=gate: AsyncMock(gate))
 
+    def has_outdated_blank_machine(self, commit):
+        """Return whether a machine that has yet to join has another image on its disk than the files name."""
+        schematics = _plan(commit).schematics
+        machines = self._world.memory.machines
+        blank = (machines[name] for name in machines.keys() & schematics.keys() - self.stack.state.nodes.keys())
+        return any((it.version, it.schematic) != (commit.talos, schematics[it.name].id) for it in blank)
+
     def trial(self, commit):
         plan, memory, stack = _plan(commit), self._world.memory, self.stack
 
