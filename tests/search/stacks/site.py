@@ -168,13 +168,15 @@ class Site:
         """Return to the deployed files, and rebuild each cluster that has been changed."""
         self.load(_DEPLOYED)
         changed = {entry["machine"] for entry in self.lab.journal()[self._checked :] if _is_change(entry)}
+        grown = set()
         for name, machine in self.lab.machines().items():
             for fault in machine["faults"]:
                 self.lab.clear(name, fault)
             if not any(name in cluster.addresses for cluster in (*self._clusters, *self._spares)):
                 control.delete_machine(name, at=self.lab.run.socket)
+                grown.add(machine["cluster"])  # It keeps the machine's Node.
         for cluster in self._clusters:
-            if not changed.isdisjoint(cluster.addresses):
+            if cluster.name in grown or not changed.isdisjoint(cluster.addresses):
                 self._rebuild(cluster)
         self._checked = len(self.lab.journal())
 
