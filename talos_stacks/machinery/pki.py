@@ -115,11 +115,13 @@ def client_certificate(
     common_name: str = "",
     lifetime: timedelta = CLIENT_LIFETIME,
     now: datetime | None = None,
+    *,
+    backdated: timedelta = BACKDATED,
 ) -> KeyPair:
     """Issue a client certificate with a new key of the CA's key type. Raises ValueError if the CA is invalid."""
     subject, key = subject_name(organization, common_name), _generate_key_like(read_key(ca.key))
-    start = (now or datetime.now(UTC)) - BACKDATED
-    return issue_certificate(ca, key, subject, [CLIENT_AUTH], now=start, lifetime=BACKDATED + lifetime)
+    start = (now or datetime.now(UTC)) - backdated
+    return issue_certificate(ca, key, subject, [CLIENT_AUTH], now=start, lifetime=backdated + lifetime)
 
 
 def issue_certificate(

@@ -96,7 +96,7 @@ class AddressTrial(StagingTrial):
 UPDATE_SECONDS = 20
 """How long the update may take before the reboot. Talos starts it as soon as it has the address."""
 _PEER_PORT = 2380
-_CERTIFICATE_LIFETIME = timedelta(minutes=10)
+_CLOCK_TOLERANCE = timedelta(minutes=10)
 
 
 class PeerUrl:
@@ -172,7 +172,7 @@ class PeerUrl:
     def _etcd_context(self) -> ssl.SSLContext:
         encoded = parse_configuration(self._config).find("cluster", "etcd", "ca")
         ca = KeyPair(base64.b64decode(encoded["crt"]).decode(), base64.b64decode(encoded["key"]).decode())
-        client = client_certificate(ca, "", "talos-stacks", lifetime=_CERTIFICATE_LIFETIME)
+        client = client_certificate(ca, "", "talos-stacks", lifetime=_CLOCK_TOLERANCE, backdated=_CLOCK_TOLERANCE)
         return tls.client_context(ca.crt.encode(), client.crt.encode(), client.key.encode())
 
     def _describe_repairs(self, member: EtcdMember) -> str:

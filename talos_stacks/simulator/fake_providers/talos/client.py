@@ -15,7 +15,6 @@ from talos_stacks.clients.talos.errors import Code, CredentialsError
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.machinery import Bundle, ConfigError, client_certificate, secrets
 from talos_stacks.machinery.go_formats import parse_go_duration
-from talos_stacks.machinery.pki import BACKDATED, CLIENT_LIFETIME
 from talos_stacks.machinery.secrets import encode_pem
 from talos_stacks.simulator.fake_providers.resource import ProviderError, get
 from talos_stacks.simulator.fake_providers.sdk import NestedSecrets, plugin_version, resource_schema
@@ -65,8 +64,7 @@ def from_properties(properties: Properties) -> Bundle:
 
 def client_configuration(bundle: Bundle) -> Properties:
     """Issue new os:admin credentials that are valid for a year."""
-    # The provider does not backdate its certificate.
-    certificate = client_certificate(bundle.os, lifetime=CLIENT_LIFETIME - BACKDATED, now=datetime.now(UTC) + BACKDATED)
+    certificate = client_certificate(bundle.os, backdated=timedelta())  # as GenerateTalosAPIClientCertificate
     return {
         "caCertificate": encode_pem(bundle.os.crt),
         "clientCertificate": encode_pem(certificate.crt),
