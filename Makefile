@@ -43,10 +43,10 @@ lock: setup ## update the lock files after a change to pyproject.toml
 	$(LOCK) --extra dev --extra redfish pyproject.toml -o requirements-dev.txt
 	echo hatchling | $(LOCK) --constraint requirements-dev.txt - -o requirements-build.txt
 
+# The quick tests seldom wait, and each further worker would collect them all again.
+test: WORKERS ?= $(if $(TESTS),4,2)
 # Twice the cores of CI, because a story often waits for its machines. More would only compete for CPU.
 WORKERS ?= 4
-# The quick tests seldom wait, and each further worker would collect them all again.
-test: WORKERS = $(if $(TESTS),4,2)
 PYTEST = $(BIN)/python -m pytest -n $(WORKERS) --dist loadgroup --no-loadscope-reorder --no-header --progress -o console_output_style=classic
 # The JUnit report, with all durations and skips, is out/TARGET.xml. Set REPORT to keep the reports of several partial runs.
 JUNIT = --junit-xml out/$(or $(REPORT),$@).xml
