@@ -155,9 +155,9 @@ class History:
         memory.after("*", strike, times=ALWAYS)
 
     def _converge(self):
-        if self._updates.has_outdated_blank_machine(self._commit):
-            self._update()  # It joins with the image on its disk, and the next update upgrades it.
-        if not self._update().is_success:
+        # Such a machine joins with the image on its disk, and the next update upgrades it.
+        updates = 2 if self._updates.has_outdated_blank_machine(self._commit) else 1
+        if not all(self._update().is_success for _ in range(updates)):
             yield "nothing is in the way of the last update, but it fails"
             return
         for effect in self._updates.trial(self._commit).effects:

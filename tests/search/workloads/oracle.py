@@ -80,7 +80,7 @@ class Oracle:
         self._tell(f"{self._title} ends: {error or 'success'}")
         if not error:
             self._judge_success()
-        elif not world.fault and not world.dead and not self._awaits_end_of_rolling_update():
+        elif not world.fault and not world.dead and not self._awaits_end_of_rolling_update(error):
             self._violate(4, f"has failed in a healthy cluster: {error}")
         if self._can_repair():
             self._judge_repair(error, stuck)
@@ -115,9 +115,10 @@ class Oracle:
         is_needed = any("cp1" in self._ready_on(name) for name in self._find_short() if not self._is_daemon_set(name))
         return "cp1 was not changed" in error and is_other_kind and is_needed
 
-    def _awaits_end_of_rolling_update(self):
+    def _awaits_end_of_rolling_update(self, error):
         """Once no old pod is left, Kubernetes shows no update that could account for the pod that is starting."""
-        controllers = (self._world.controllers[name] for name in self._rolling if self._unready_on(name))
+        awaited = (name for name in self._rolling if f"/{name} to have" in error and self._unready_on(name))
+        controllers = (self._world.controllers[name] for name in awaited)
         return any(item["status"]["updatedReplicas"] == item["spec"]["replicas"] for item in controllers)
 
     def _judge_beginning(self, node, short, is_live):
