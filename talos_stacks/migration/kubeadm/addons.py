@@ -235,19 +235,18 @@ def _convert_kube_proxy(existing: SourceCluster, out: ConversionBuilder) -> None
         return
     why = "the existing kube-proxy stays and keeps its version in later upgrades, until you hand it over to Talos"
     out.change(document.location(), "", why)
+    later = "used once Talos manages kube-proxy"
     for path, value in _settings(document.value):
         location, text = document.location(*path), _flag_value(value)
         if path == ("mode",):
-            out.patch(CONTROL_PLANES, ("cluster", "proxy", "mode"), value)
-            out.carry(location, text, "cluster.proxy.mode, used once Talos manages kube-proxy")
+            out.copy(location, text, CONTROL_PLANES, ("cluster", "proxy", "mode"), value, remark=later)
             if value == "ipvs":
                 note = "kube-proxy needs these modules, which Talos does not load by itself."
                 out.patch(NODES, ("machine", "kernel", "modules"), [{"name": name} for name in IPVS_MODULES], note)
         elif path == ("clusterCIDR",) and _is_pod_subnet(text, config):
             out.carry(location, text, "network.podSubnets in the stack file")
         elif flag := _FLAGS.get(path):
-            out.patch(CONTROL_PLANES, ("cluster", "proxy", "extraArgs", flag), text)
-            out.carry(location, text, f"cluster.proxy.extraArgs.{flag}, used once Talos manages kube-proxy")
+            out.copy(location, text, CONTROL_PLANES, ("cluster", "proxy", "extraArgs", flag), text, remark=later)
         else:
             out.change(location, text, "dropped once Talos manages kube-proxy, because it has no flag")
 

@@ -14,6 +14,7 @@ from talos_stacks.migration.kubeadm.static_pods import EffectiveSettings
 FlagHandlers = Mapping[str, Callable[[tuple[Argument, ...]], object]]
 """Handlers for the flags that cannot simply be copied, by flag name."""
 
+_EDITED = "manually edited in the manifest"
 _COMMA_SEPARATED = frozenset(
     (
         *("api-audiences", "authorization-mode", "cors-allowed-origins", "disable-admission-plugins"),
@@ -73,8 +74,8 @@ class ComponentConverter:
         if section == "etcd":
             self.out.change(self.running.location, summary, "dropped because etcd runs as a system service on Talos")
             return
-        self.out.patch(CONTROL_PLANES, ("cluster", section, "resources"), resources)
-        self.out.carry(self.running.location, summary, f"cluster.{section}.resources, manually edited in the manifest")
+        path = ("cluster", section, "resources")
+        self.out.copy(self.running.location, summary, CONTROL_PLANES, path, resources, remark=_EDITED)
 
     def _convert_volume(self, volume: Volume) -> None:
         if any(f"{path}/".startswith(f"{volume.mount_path.rstrip('/')}/") for path in self.replaced):
@@ -102,8 +103,8 @@ class ComponentConverter:
         elif not is_clearly_public(variable.name, variable.value):
             self.out.reject_secret(variable.location, variable.name, name)
         else:
-            self.out.patch(CONTROL_PLANES, ("cluster", section, "env", variable.name), variable.value)
-            self.out.carry(variable.location, variable.name, f"cluster.{section}.env")
+            path = ("cluster", section, "env", variable.name)
+            self.out.copy(variable.location, variable.name, CONTROL_PLANES, path, variable.value)
 
 
 def convert_argument(section: str, arguments: tuple[Argument, ...], out: ConversionBuilder, *notes: str) -> None:
@@ -120,9 +121,8 @@ def convert_argument(section: str, arguments: tuple[Argument, ...], out: Convers
             hint = "choose Talos v1.13.6 or newer with --talos, or waive this to keep only the first value"
             out.reject(first.location, ", ".join(values), message, hint, f"{section}.{first.name}")
             value = values[0]
-    out.patch(CONTROL_PLANES, ("cluster", section, "extraArgs", first.name), value, *notes)
-    edited = ", manually edited in the manifest" if first.is_manual_edit else ""
-    out.carry(first.location, value, f"cluster.{section}.extraArgs.{first.name}{edited}")
+    path = ("cluster", section, "extraArgs", first.name)
+    out.copy(first.location, value, CONTROL_PLANES, path, value, *notes, remark=_EDITED if first.is_manual_edit else "")
 
 
 def reject_conflicting_subnet(argument: Argument, field: str, out: ConversionBuilder) -> None:

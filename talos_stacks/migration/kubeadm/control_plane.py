@@ -192,8 +192,7 @@ def convert_cloud_provider(argument: Argument, out: ConversionBuilder) -> None:
         out.reject(argument.location, argument.value, message, "migrate to the external cloud provider first")
         return
     note = "New nodes wait for the cloud controller manager, which already runs in the cluster."
-    out.patch(NODES, _CLOUD_PATH, True, note)
-    out.carry(argument.location, argument.value, ".".join(_CLOUD_PATH))
+    out.copy(argument.location, argument.value, NODES, _CLOUD_PATH, True, note)
 
 
 def _convert_controller_manager(existing: SourceCluster, out: ConversionBuilder) -> None:
@@ -287,5 +286,5 @@ def _convert_metrics_urls(arguments: tuple[Argument, ...], out: ConversionBuilde
         return
     urls = dict.fromkeys(MACHINE_ADDRESS.sub("{}", url) for url in last.value.split(","))
     template = " ~ node.address ~ ".join(map(literal, ",".join(urls).split("{}")))
-    out.patch(CONTROL_PLANES, ("cluster", "etcd", "extraArgs", METRICS_FLAG), Expression(f"({template})"))
-    out.carry(last.location, last.value, f"cluster.etcd.extraArgs.{METRICS_FLAG}, with each node's own address")
+    path, urls = ("cluster", "etcd", "extraArgs", METRICS_FLAG), Expression(f"({template})")
+    out.copy(last.location, last.value, CONTROL_PLANES, path, urls, remark="with each node's own address")

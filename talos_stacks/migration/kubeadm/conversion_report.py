@@ -102,10 +102,19 @@ class ConversionBuilder:
         parent[path[-1]] = Commented(value, notes) if notes else value
         return True
 
-    def copy(self, location: Location, shown: object, file: str, path: tuple[str, ...], value: object) -> None:
+    def copy(
+        self,
+        location: Location,
+        shown: object,
+        file: str,
+        path: tuple[str, ...],
+        value: object,
+        *notes: str,
+        remark: str = "",
+    ) -> None:
         """Set a value in a patch, and record that the setting is carried over, unless it was rejected as a secret."""
-        if self.patch(file, path, value):
-            self.carry(location, shown, ".".join(path))
+        if self.patch(file, path, value, *notes):
+            self.carry(location, shown, ".".join(path) + (remark and f", {remark}"))
 
     def reject_unused_waivers(self) -> None:
         used = {waived.finding.check for waived in self.waived}

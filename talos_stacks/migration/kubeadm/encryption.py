@@ -256,8 +256,8 @@ def _convert_to_fields(providers: Collection[str], argument: Argument, out: Conv
         setting = f"{provider}EncryptionSecret"
         secret = f"kubeadm{provider.capitalize()}EncryptionSecret"
         why = f"Keep this {provider} key. Existing Secrets are encrypted with it and cannot be read without it."
-        out.patch(CONTROL_PLANES, ("cluster", setting), SecretReference(secret), why)
-        out.carry(argument.location, argument.value, f"cluster.{setting}, from the stack secret {secret}")
+        path, remark = ("cluster", setting), f"from the stack secret {secret}"
+        out.copy(argument.location, argument.value, CONTROL_PLANES, path, SecretReference(secret), why, remark=remark)
     if "secretbox" not in providers:
         out.patch(OVERLAP, _SECRETBOX_PATH, {"$patch": "delete"}, f"Talos's key is removed because {_REASON}.")
     out.stack.setdefault("waivers", []).append({"check": "machine-secrets", "reason": _REASON})

@@ -191,13 +191,11 @@ def _convert_taints(node: Object, out: ConversionBuilder) -> None:
         return
     node.require(WITH_TAINT_EFFECTS)
     location, file = node.location("spec", "taints"), node_patch(successor_name(node, out))
-    shown = ", ".join(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in custom)
     if is_control_plane(node):
         for taint in custom:
             setting = f"{taint.get('value', '')}:{taint['effect']}"
-            out.patch(file, ("machine", "nodeTaints", taint["key"]), setting)
-        out.carry(location, shown, "machine.nodeTaints")
+            out.copy(location, f"{taint['key']}={setting}", file, ("machine", "nodeTaints", taint["key"]), setting)
     else:
+        shown = ", ".join(f"{taint['key']}={taint.get('value', '')}:{taint['effect']}" for taint in custom)
         taints = [{key: taint[key] for key in ("key", "value", "effect") if taint.get(key)} for taint in custom]
-        out.patch(file, ("machine", "kubelet", "extraConfig", "registerWithTaints"), taints)
-        out.carry(location, shown, "machine.kubelet.extraConfig.registerWithTaints")
+        out.copy(location, shown, file, ("machine", "kubelet", "extraConfig", "registerWithTaints"), taints)

@@ -378,6 +378,12 @@ def test_secret_is_neither_written_nor_shown(documents: list[Json], changes: Jso
     assert waived.carried == conversion_of().carried, "the dropped setting is not reported as kept"
 
 
+def test_secret_of_kube_proxy_is_not_reported_as_kept() -> None:
+    document = proxy(ipvs={"scheduler": "https://me:hunter2@a.test"})
+    waived = conversion_of(document, waive="proxy.extraArgs.ipvs-scheduler")
+    assert "hunter2" not in repr(waived.carried)
+
+
 def test_empty_setting_is_no_secret() -> None:
     assert conversion_of(extender(tlsConfig={"keyData": ""}), **SCHEDULES).files
 
