@@ -43,6 +43,7 @@ from talos_stacks.machinery.releases.versions import parse_tag
 _READY_BACKOFF = replace(FAST_BACKOFF, longest=0.1)
 """The next node waits for this one, and a poll only reads one small resource."""
 _REVERT_HINT = "revert the change and run `talos-stacks up`, which rolls the node back"
+_AGAIN_HINT = "it has booted the version that an unfinished update installed; run `talos-stacks up` to roll it back"
 _REPAIR_HINT = "Talos is installed only on a ready node, so repair it first (docs/how-to/upgrade.md#roll-back-talos)"
 
 
@@ -213,6 +214,7 @@ class _Upgrade:
         self._lost_image = False  # Talos has already deleted the installer image once during this update
         self._install_retries = wait_options.attempts  # for installation requests that were never sent
         self._has_started = False  # this update has requested an installation
+        self._is_on_abandoned = False  # this update has booted an installation of another image, which is not ready yet
         self._steps: Mapping[UpgradeStep, Callable[[UpgradeObservation], Awaitable[None]]] = {
             UpgradeStep.WAIT: self._wait,
             UpgradeStep.INSTALL: self._install,
@@ -227,8 +229,17 @@ class _Upgrade:
         if self._release.is_before_bootstrap:
             is_new = await wait_for_api(self._machine, self._client_pool.credentials, wait_options=self._wait_options)
             return await self._installed_on_disk(is_configured=not is_new)
+        try:
+            return await self._take_steps()
+        except NotReady as error:
+            if self._is_on_abandoned:  # Only a preview checks that a rollback is safe for etcd.
+                error.hint = _AGAIN_HINT
+            raise
+
+    async def _take_steps(self) -> Mapping[str, str]:
         while observed := await self._observer.observe():
             step = next_step(self._release, observed)
+            self._is_on_abandoned &= step is UpgradeStep.WAIT
             if step is UpgradeStep.NOTHING:
                 return {}
             if step is UpgradeStep.FINISH and self._keeps_cordon:
@@ -333,6 +344,7 @@ class _Upgrade:
             lambda: self._node_reboot.reboot(observed.boot),
             lambda: self._node_reboot.wait_for_reboot(observed.boot),
         )
+        self._is_on_abandoned = observed.marker is not None and observed.marker.image != self._release.image
 
     async def _legacy_upgrade(self, observed: UpgradeObservation) -> None:
         """Use the legacy Upgrade call, which installs and reboots. Its response guarantees neither."""

@@ -12,6 +12,7 @@ from talos_stacks.cli.commands.preview.summary import Preview
 from talos_stacks.cli.commands.preview.text import headline
 from talos_stacks.machineconfig.config_images import kubernetes_images
 from tests.components.rollout.memory_updates import NODES, Commit
+from tests.memory_cluster.defects import Defects
 
 pytestmark = pytest.mark.slow
 
@@ -162,6 +163,19 @@ async def test_revert_says_that_a_node_first_boots_what_it_has_installed(deploy,
         "an earlier update did not finish on w1: it has installed Talos v1.13.9, so each node first boots that, and"
         " reboots again for the change from v1.13.9 to v1.13.8"
     )
+
+
+async def test_revert_that_has_booted_a_broken_installation_says_that_the_next_update_rolls_back(deploy, plan):
+    start = Commit(timeout=30)
+    stack = deploy(start)
+    stack.memory.defects = Defects(kubelet={TALOS["talos"]}, only={"w1"})
+    stop_at(stack, STOPS["ctrl-c in installer"])
+    await stack.up(plan(replace(start, **TALOS)))
+    stack.interrupt.clear()
+    failure = (await stack.up(plan(start))).summary
+    assert "an unfinished update installed; run `talos-stacks up` to roll it back" in " ".join(failure.split())
+    assert "succeeded" in (await stack.up(plan(start))).summary
+    assert {machine.version for machine in stack.memory.machines.values()} == {start.talos}
 
 
 @pytest.mark.parametrize(

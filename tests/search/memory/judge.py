@@ -126,6 +126,8 @@ def _run_later(world, trial, seconds):
 def _finish(world, trial, name):
     """Yield the problems of a run that nothing hinders."""
     outcome = _run_later(world, trial, _PAUSE)
+    if "has booted the version that an unfinished update installed" in outcome.result:  # which no preview could judge
+        outcome = _run_later(world, trial, _PAUSE)
     if not outcome.is_success:
         yield f"{name} failed: {outcome.result[-400:]}"
         return
