@@ -54,7 +54,7 @@ class BringUp(pulumi.ComponentResource):
         self._transformations = [*self._transformations, *hiding_substitutes(topology)]
         report_differences(change, shared)
         steps = BringUpSteps(self, change, shared, machines, opts.depends_on if opts else None)
-        self._credentials = secrets.credentials
+        self._credentials, self._bundle = secrets.credentials, secrets.bundle
         finished = finish_update(change, shared, machines.rollout, steps.kubeconfig)
         self._finished = with_inputs(change, secrets.bundle, finished)
 

@@ -20,7 +20,7 @@ from talos_stacks.state.resource import decode_resources
 from talos_stacks.topology import Oidc, Topology
 from talos_stacks.topology.port_forwards import permanent_forward
 
-from .runtime.sdk import read_resource_outputs
+from .runtime.sdk import is_dry_run, read_resource_outputs
 from .runtime.unknown import NewCredentials, hide_substitutes
 
 _SCOPES = {"email": "email", **dict.fromkeys(("name", "nickname", "preferred_username"), "profile")}
@@ -96,7 +96,7 @@ async def _compare(old: str, new: str, credentials: NewCredentials) -> str:
         await _reject(_NEW_CA, ca)
     elif new_server != server:
         await _reject(f"the server {new_server}", ca, server)
-    elif credentials.is_renewed(new) and pulumi.runtime.is_dry_run():
+    elif credentials.is_renewed(new) and is_dry_run():
         for provider in await _unidentified_providers(ca):
             pulumi.log.warn(
                 f'Kubernetes provider "{provider.name}": the preview shows a replacement, because the renewed'

@@ -8,8 +8,8 @@ import json
 import runpy
 import sys
 import warnings
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import chdir, contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, chdir, contextmanager
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
@@ -22,7 +22,8 @@ from pulumi.runtime.proto import resource_pb2
 from pulumi.runtime.stack import run_in_stack
 
 from talos_stacks.clients import scaleway
-from talos_stacks.clients.openstack import CloudError
+from talos_stacks.clients.http_clients import async_client
+from talos_stacks.clients.openstack import CloudError, Session
 from talos_stacks.core import tokens
 from talos_stacks.lifecycle.node import direct_route
 from talos_stacks.lifecycle.rotation.steps import generate_secrets as generate_rotated_secrets
@@ -45,6 +46,7 @@ from .nodes.proxmox import queries as proxmox_queries
 from .relay.bootstrap import Recovery
 from .runtime import unknown
 from .runtime.registry import FoundationNetwork, current_program
+from .runtime.sdk import has_plain_mocks
 from .update import new_cluster
 
 # The Scaleway SDK issues 300 warnings about its own classes when it is imported, and pytest would list them all.
@@ -57,6 +59,8 @@ _CONSTANT_OUTPUTS: Mapping[str, Mapping[str, Any]] = {
     "scaleway:registry/namespace:Namespace": {"endpoint": "registry.example.net/mocked"},
     tokens.PASSWORD: {"value": "mocked-password"},
 }
+type _StandIns = Sequence[tuple[object, str, Callable[..., Any]]]
+"""Modules or classes, each with the name of a function and what takes its place."""
 _PLACEHOLDER = "mocked-secret"
 _PARSED_SECRETS = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY)
 """Validation would reject the placeholder for these, and nothing needs them under mocks."""
@@ -65,6 +69,7 @@ _PARSED_SECRETS = (MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_K
 class Monitor(mocks.MockMonitor):
     """Accepts state migrations, and keeps the stack's outputs. Without a state, no migration runs."""
 
+    is_own = True
     stack_outputs: Mapping[str, Any] = {}
 
     @override
@@ -106,22 +111,8 @@ def run_in_monitor(
         await run_in_stack(program)
 
     # With a loop factory, the caller keeps its own event loop.
-    with _without_clouds(), asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
+    with _replacing(_CLOUDS), asyncio.Runner(loop_factory=asyncio.new_event_loop) as runner:
         runner.run(run())
-
-
-@contextmanager
-def _without_clouds() -> Iterator[None]:
-    """Fail the requests that bypass the providers. The checks of a new cluster then only warn."""
-    with (
-        patch.object(scaleway, "API", "nowhere:"),
-        patch(
-            "talos_stacks.clients.openstack.Session.log_in",
-            AsyncMock(side_effect=CloudError("OpenStack is not mocked")),
-        ),
-        patch.object(direct_route, "source_address", lambda node: node),
-    ):
-        yield
 
 
 class ClusterMocks(Mocks):
@@ -313,7 +304,7 @@ def run_with_mocks(
 
     cluster_mocks = ClusterMocks(mocks)
     monitor = Monitor(cluster_mocks)
-    with _without_environment(), chdir(root), patch.object(sys, "path", [str(root), *sys.path]):
+    with _replacing(_ENVIRONMENT), chdir(root), patch.object(sys, "path", [str(root), *sys.path]):
         run_in_monitor(
             run,
             monitor,
@@ -329,22 +320,30 @@ def run_with_mocks(
     return MockedStack(plain(monitor.stack_outputs), resources)
 
 
+def extend_plain_mocks() -> None:
+    """Let the components run under ``pulumi.runtime.set_mocks`` as they do in `run_with_mocks`."""
+    monitor: Any = settings.get_monitor()
+    monitor.mocks = ClusterMocks(monitor.mocks)
+    settings.SETTINGS.monitor_features.add(resource_pb2.RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS)
+    _replace_under_plain_mocks()
+
+
+@cache
+def _replace_under_plain_mocks() -> None:
+    """Nothing tells when such a test ends, and its process may deploy a real stack later. So each call decides."""
+
+    def either(real: Callable[..., Any], stand_in: Callable[..., Any]) -> Callable[..., Any]:
+        return lambda *args, **keywords: (stand_in if has_plain_mocks() else real)(*args, **keywords)
+
+    for owner, name, stand_in in (*_CLOUDS, *_ENVIRONMENT):
+        setattr(owner, name, either(getattr(owner, name), stand_in))
+
+
 @contextmanager
-def _without_environment() -> Iterator[None]:
-    """Replace what a preview reads beyond the project's committed files, and what it does to its process."""
-    with (
-        patch.multiple(plan, missing_secrets=_set_placeholders, conflicting_variables=lambda *_: ()),
-        patch.object(lookup, "missing_secrets", _set_placeholders),
-        patch.object(machine_secrets, "check_importable", return_value=[]),
-        patch.object(cluster, "find_network", _find_network),
-        patch.object(proxmox_queries, "_read_token", AsyncMock(return_value=None)),
-        patch.object(network, "source_address", return_value=None),
-        patch.object(pki, "find_running_cluster", AsyncMock(return_value=None)),
-        patch.object(new_cluster, "_api_certificate", AsyncMock(return_value=None)),
-        patch.object(Recovery, "check", AsyncMock()),
-        patch.object(unknown, "_unknown", lambda value: value),  # No update follows, so the mocked values are final.
-        patch.object(standard_program, "tune_process"),
-    ):
+def _replacing(stand_ins: _StandIns) -> Iterator[None]:
+    with ExitStack() as stack:
+        for owner, name, stand_in in stand_ins:
+            stack.enter_context(patch.object(owner, name, stand_in))
         yield
 
 
@@ -359,3 +358,26 @@ async def _find_network(topology: Topology) -> FoundationNetwork | None:
     if topology.platform.foundation_stack == pulumi.get_stack():
         return await lookup.find_network(topology)
     return FoundationNetwork("network-id", "gateway-id")
+
+
+_CLOUDS: _StandIns = (
+    (scaleway, "async_client", lambda **options: async_client(**{**options, "base_url": "nowhere:"})),
+    (Session, "log_in", AsyncMock(side_effect=CloudError("OpenStack is not mocked"))),
+    (direct_route, "source_address", lambda node: node),
+)
+"""These fail the requests that bypass the providers. The checks of a new cluster then only warn."""
+_ENVIRONMENT: _StandIns = (
+    (plan, "missing_secrets", _set_placeholders),
+    (plan, "conflicting_variables", lambda *_: ()),
+    (lookup, "missing_secrets", _set_placeholders),
+    (machine_secrets, "check_importable", Mock(return_value=[])),
+    (cluster, "find_network", _find_network),
+    (proxmox_queries, "_read_token", AsyncMock(return_value=None)),
+    (network, "source_address", Mock(return_value=None)),
+    (pki, "find_running_cluster", AsyncMock(return_value=None)),
+    (new_cluster, "_api_certificate", AsyncMock(return_value=None)),
+    (Recovery, "check", AsyncMock()),
+    (unknown, "_unknown", lambda value: value),  # No update follows, so the mocked values are final.
+    (standard_program, "tune_process", Mock()),
+)
+"""What a preview reads beyond the project's committed files, and what it does to its process."""

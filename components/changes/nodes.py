@@ -20,6 +20,7 @@ from talos_stacks.state.update_records import ChangeRecord
 from talos_stacks.topology import Node, Topology
 
 from ..runtime.messages import PlanNote, name_list, node_list
+from ..runtime.sdk import is_dry_run
 from .change import StackChange
 from .secrets import rejects_new_tokens
 
@@ -65,7 +66,7 @@ def replacement_hooks(topology: Topology, existing: Collection[str]) -> pulumi.R
     """
 
     async def report(args: pulumi.ResourceHookArgs) -> None:
-        if args.name in existing and pulumi.runtime.is_dry_run():
+        if args.name in existing and is_dry_run():
             pulumi.log.info(describe_replacement(topology, args.name))
 
     options = pulumi.ResourceHookOptions(on_dry_run=True, ignore_errors=True)

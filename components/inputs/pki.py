@@ -30,7 +30,7 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Topology
 lazy from talos_stacks.migration.running_cluster import RunningCluster, find_running_cluster
 
-from ..runtime.sdk import run_blocking
+from ..runtime.sdk import is_dry_run, run_blocking
 from .plan import validation_error
 from .project_folder import project_folder
 
@@ -55,7 +55,7 @@ def read_pki(pki: PkiInput) -> SecretsSource:
     value: Any = dict(pki) if isinstance(pki, Mapping) else pki  # Pulumi waits only for the values of a dict.
     output = pulumi.Output.from_input(value)
     if not run_blocking(output.is_known()):
-        if not pulumi.runtime.is_dry_run():
+        if not is_dry_run():
             hint = "run an update that includes the resources that provide the files"
             return replace(_UNREAD, missing=(_pki_finding("has unknown values, but a new cluster needs them", hint),))
         pulumi.log.info("the PKI is not known yet, so the update validates it and checks the endpoint")

@@ -19,6 +19,7 @@ from talos_stacks.topology.loader import output_kinds
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.unknown_values import UnknownValues
 
+from ..runtime.sdk import is_dry_run
 from .plan import RenderedStack, default_config, read_config_object, validation_error, with_shared_settings
 from .substitutes import Substitutes
 
@@ -49,7 +50,7 @@ class ResolvedOutput:
 
 async def resolve_output(output: pulumi.Output[object]) -> ResolvedOutput:
     value, problem = await output.future(), ""
-    if value is None and not pulumi.runtime.is_dry_run():
+    if value is None and not is_dry_run():
         # In an update, the SDK does not tell None from an output of a resource that Pulumi has skipped.
         problem = (
             "is an Output without a value; pass one that its resource sets, and include that resource in the update"

@@ -11,6 +11,7 @@ from talos_stacks.state.machine_changes import Change, diff_state, reboot_causes
 from talos_stacks.topology import Topology
 
 from ..runtime.messages import api_outage_suffix, name_list
+from ..runtime.sdk import is_dry_run
 
 
 def changed_inputs(update: pulumi.ResourceHookArgs) -> Iterator[Change]:
@@ -42,12 +43,12 @@ class Rejections:
         """Keep errors for the end of a preview. In an update, raise ``pulumi.RunError`` if there are any."""
         errors = list(errors)
         self._errors += errors
-        if not pulumi.runtime.is_dry_run():
+        if not is_dry_run():
             self.raise_for(errors)
 
     def fail_preview(self, machines: Iterable[pulumi.Resource]) -> None:
         """Fail a preview with all errors, once Pulumi has planned the step of every machine."""
-        if pulumi.runtime.is_dry_run():
+        if is_dry_run():
             pulumi.Output.all(*(machine.urn for machine in machines)).apply(lambda _: self.raise_any())
 
     def raise_any(self) -> None:
@@ -108,7 +109,7 @@ class RebootWarnings:
             check({name for names in self._nodes_by_key.values() for name in names})
             self._warn()
 
-        if pulumi.runtime.is_dry_run():
+        if is_dry_run():
             pulumi.Output.all(*(machine.urn for machine in machines)).apply(finish)
 
     async def _record(self, args: pulumi.ResourceHookArgs) -> None:

@@ -12,6 +12,7 @@ from talos_stacks.state.machine_changes import SYSTEM_DISK, Disk, MachineChange,
 from talos_stacks.state.report import ProgramReport, is_report_requested, send
 from talos_stacks.topology import Topology
 
+from ..runtime.sdk import is_dry_run
 from .base import OutputsLookup, PlatformModule, ResizableDisk
 from .disks import nodes_gaining_disks, outputs_in
 from .imports import prepend_hook
@@ -31,7 +32,7 @@ class MachinePlan:
         self._module, self._platform, self._topology, self._state = module, platform, topology, state
         self._machines = StateIndex(state).machines
         self._replaced = {*replaced, *(name for name, machine in self._machines.items() if machine.creation_error)}
-        self._is_wanted = module.creates_machines and pulumi.runtime.is_dry_run() and is_report_requested()
+        self._is_wanted = module.creates_machines and is_dry_run() and is_report_requested()
 
     async def report_known(self) -> None:
         if not self._is_wanted:

@@ -14,6 +14,7 @@ from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, NODE_PROBE
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
+from ..runtime.sdk import is_dry_run
 from ..runtime.unknown import await_known
 
 
@@ -47,7 +48,7 @@ class MachineReports:
     async def read(self, nodes: Iterable[Node]) -> dict[str, MachineReport]:
         """Return the report of each node by name, or no report in a preview."""
         nodes = [node.at_address(self._addresses.get(node.name, str(node.address))) for node in nodes]
-        if not nodes or pulumi.runtime.is_dry_run():
+        if not nodes or is_dry_run():
             return {}
         credentials = await await_known(self._credentials)
         importing = {node.name for node in self.importing}

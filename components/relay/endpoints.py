@@ -21,6 +21,7 @@ from talos_stacks.state import StateResource, reveal
 from talos_stacks.state.deployed import DeployedState, sent_config
 from talos_stacks.topology import Node
 
+from ..runtime.sdk import is_dry_run
 from .server import Relay
 from .trust import NodeTrust
 
@@ -89,7 +90,7 @@ class RelayEndpoints:
 
     async def _relay_address(self) -> Any:
         """A preview does not start the relay. The address is then unknown, so an update plan allows any port."""
-        return pulumi.UNKNOWN if pulumi.runtime.is_dry_run() else await self._relay.address()
+        return pulumi.UNKNOWN if is_dry_run() else await self._relay.address()
 
     def _record(self, args: pulumi.ResourceHookArgs) -> None:
         is_membership = args.type.endswith(":Membership")

@@ -30,6 +30,7 @@ from ..inputs.plan import RenderedStack
 from ..inputs.project_folder import project_folder
 from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
+from ..runtime.sdk import is_dry_run
 from ..runtime.unknown import await_known
 from .context import log_progress
 
@@ -66,7 +67,7 @@ async def protect_steps(steps: Sequence[str], topology: Topology, state: Deploye
     target = _target(topology) if steps else None
     if target is None or program.instructions.is_deletion_check:
         return
-    is_due = not _GATED_STEPS.issuperset(steps) and not pulumi.runtime.is_dry_run()
+    is_due = not _GATED_STEPS.issuperset(steps) and not is_dry_run()
     if not (is_due or target.storage.is_lost_with_job):
         return
     precaution = Precaution(

@@ -25,6 +25,7 @@ from talos_stacks.topology import Node
 lazy from talos_stacks.lifecycle.rollout.runner import NodeRunner
 lazy from talos_stacks.lifecycle.rollout.soak import Soak
 
+from ..runtime.sdk import is_dry_run
 from .context import RolloutContext, RolloutPart
 from .early_config import FirewallAccess
 from .hardware_gate import HardwareGate
@@ -99,7 +100,7 @@ class Gates(RolloutPart):
         present = (node for node in topology.nodes if not topology.migration or node.name in self._state.joined)
         self.survey = HealthSurvey(probe, present)
         soak = None
-        if topology.soak_seconds and not pulumi.runtime.is_dry_run():
+        if topology.soak_seconds and not is_dry_run():
             soak = Soak.of(topology, self._control_planes, self._credentials, self._wait_options)
         self.scheduler = RolloutScheduler(topology, probe, self.survey, soak)
         self.hardware = HardwareGate(context)

@@ -28,6 +28,7 @@ from talos_stacks.topology import Node, Topology
 lazy from talos_stacks.lifecycle.inspection.fit import Fit, changes_hardware_use, check_fit, seals_tpm_key
 
 from ..relay.trust import NodeTrust
+from ..runtime.sdk import is_dry_run
 from .context import RolloutContext, RolloutPart
 
 _CONCURRENCY = 20
@@ -205,7 +206,7 @@ async def require_direct_routes(topology: Topology, state: DeployedState, rejoin
     A preview contacts no node. Before the first update, it warns if this host's routes do not lead to the nodes.
     """
     is_first_update = not state.nodes and not state.is_bootstrapped
-    if pulumi.runtime.is_dry_run():
+    if is_dry_run():
         if is_first_update and (warning := check_route_to_new_machines(topology)):
             pulumi.log.warn(str(warning))
         return

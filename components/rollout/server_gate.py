@@ -24,6 +24,7 @@ lazy from talos_stacks.lifecycle.servers import (
 
 from ..relay.trust import NodeTrust
 from ..runtime.messages import as_run_error
+from ..runtime.sdk import is_dry_run
 from .context import RolloutContext, RolloutPart
 from .gates import Gates
 
@@ -64,7 +65,7 @@ class ServerGate(RolloutPart):
 
         An update that was interrupted before then has not added its new nodes to these dependencies in the state.
         """
-        if pulumi.runtime.is_dry_run() or not (self._nodes or self._retired()):
+        if is_dry_run() or not (self._nodes or self._retired()):
             return resources
 
         async def resolve() -> Sequence[pulumi.Input[pulumi.Resource]]:

@@ -23,6 +23,7 @@ from talos_stacks.state.report import is_report_requested
 from talos_stacks.topology import Node, Topology
 
 from .registry import current_program
+from .sdk import is_dry_run
 
 _MAX_NAMES = 5
 _ENDPOINT_MANUAL = "docs/how-to/networking.md#kubernetes-api-endpoint"
@@ -79,7 +80,7 @@ class PlanNote(str):
 
 def log_note(note: str) -> None:
     """Log a note, unless it repeats the plan in a command's preview."""
-    if not (isinstance(note, PlanNote) and pulumi.runtime.is_dry_run() and is_report_requested()):
+    if not (isinstance(note, PlanNote) and is_dry_run() and is_report_requested()):
         pulumi.log.info(str(note))
 
 
@@ -104,7 +105,7 @@ def warn_when_interrupted() -> None:
     its resource monitor (``Execute`` in pkg/resource/deploy/deployment_executor.go).
     """
     monitor = settings.get_monitor()
-    if not isinstance(monitor, ResourceMonitorStub) or pulumi.runtime.is_dry_run():
+    if not isinstance(monitor, ResourceMonitorStub) or is_dry_run():
         return
     # A command prints its own summary. The signals of an inline program belong to its caller.
     if current_program().instructions.relays_messages or threading.current_thread() is not threading.main_thread():

@@ -17,7 +17,8 @@ lazy from talos_stacks.topology.stackfile.layers import ValueOrigins
 
 from .held_registration import HeldRegistration
 from .instructions import Instructions
-from .sdk import wait_for_hooks, when_program_returns
+from .sdk import has_plain_mocks, is_dry_run, wait_for_hooks, when_program_returns
+lazy from ..testing import extend_plain_mocks
 
 MANUAL = "docs/how-to/own-machines.md"
 Handler = Callable[[Any], Awaitable[object] | None]
@@ -61,7 +62,7 @@ class HeldMachines:
             handler = self.handlers.get(args.urn, {}).get(kind)
             if handler and inspect.isawaitable(result := handler(args)):
                 await result
-            self.has_changed = not pulumi.runtime.is_dry_run()
+            self.has_changed = not is_dry_run()
             return False  # After an error, do not retry.
 
         return handle
@@ -129,6 +130,8 @@ def current_program() -> ProgramRegistry:
         return ProgramRegistry()
     if monitor not in _BY_MONITOR:
         _BY_MONITOR[monitor] = ProgramRegistry()
+        if has_plain_mocks():
+            extend_plain_mocks()
     return _BY_MONITOR[monitor]
 
 

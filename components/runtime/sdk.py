@@ -56,6 +56,17 @@ def require_pulumi_version() -> None:
         ) from None
 
 
+def has_plain_mocks() -> bool:
+    """Return whether a unit test has called ``pulumi.runtime.set_mocks`` itself."""
+    monitor = settings.get_monitor()
+    return isinstance(monitor, mocks.MockMonitor) and not getattr(monitor, "is_own", False)
+
+
+def is_dry_run() -> bool:
+    """Return whether this run must change no node. Under ``set_mocks``, the nodes do not exist."""
+    return pulumi.runtime.is_dry_run() or has_plain_mocks()
+
+
 def is_inline_program() -> bool:
     """Return whether the Automation API runs this program in its caller's process. It then sets no root directory."""
     return isinstance(settings.get_monitor(), ResourceMonitorStub) and not pulumi.get_root_directory()

@@ -12,6 +12,8 @@ from talos_stacks.state.resource import CA_KINDS
 from talos_stacks.topology import Topology
 from talos_stacks.topology.unknown_values import UnknownValues
 
+from .sdk import is_dry_run
+
 
 async def await_known[T](output: pulumi.Output[T]) -> T:
     """Wait for an output that cannot be unknown, such as the machine secrets in an update."""
@@ -24,7 +26,7 @@ def unknown_in_preview[T](
     output: pulumi.Output[T], is_outdated: Callable[[T], bool] = lambda _: True
 ) -> pulumi.Output[T]:
     """Return an output with the same dependencies, which is unknown in a preview if its value ``is_outdated``."""
-    if not pulumi.runtime.is_dry_run():
+    if not is_dry_run():
         return output
     return output.apply(lambda value: _unknown(value) if is_outdated(value) else value)
 

@@ -27,6 +27,7 @@ lazy from talos_stacks.engine.saved_plans import require_unused
 
 from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
+from ..runtime.sdk import is_dry_run
 
 _INIT_ERROR = "#initerror"
 """The path that makes Pulumi replace a resource with ``initErrors`` (pkg/resource/deploy/step_generator.go)."""
@@ -138,7 +139,7 @@ def require_refresh_after_failure(
             "\na refresh with plain Pulumi would use the old credential in the state, so first store the new one with"
             " `talos-stacks recover` (docs/how-to/credentials.md#replace-the-platforms-credential)"
         )
-    if not pulumi.runtime.is_dry_run():
+    if not is_dry_run():
         raise pulumi.RunError(f"nothing was changed: {message}")
     pulumi.log.warn(message)
 

@@ -10,8 +10,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any
 
 import pulumi
-from pulumi.runtime import mocks, settings
-from pulumi.runtime.proto.resource_pb2 import RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS
+from pulumi.runtime import settings
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
 from talos_stacks.clients.talos import address_map
@@ -30,6 +29,7 @@ from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.state.update_records import has_unfinished_update
 from talos_stacks.topology import Node, Topology
 
+from ..runtime.registry import current_program
 from ..runtime.sdk import is_inline_program
 from .guards import is_newer_state
 
@@ -267,13 +267,7 @@ class StateReader:
     resources: Sequence[Resource] = ()
 
     def __init__(self) -> None:
-        """Raise ``pulumi.RunError`` under Pulumi's own mocks, where the SDK would ask for a newer Pulumi CLI."""
-        is_mocked = isinstance(settings.get_monitor(), mocks.MockMonitor)
-        if is_mocked and not settings.monitor_supports_feature(RESOURCE_MONITOR_FEATURE_STATE_MIGRATIONS):
-            raise pulumi.RunError(
-                "`pulumi.runtime.set_mocks` lacks the state migrations that this component needs; run the program with"
-                " `talos_stacks.run_with_mocks`, which also takes your mocks (docs/how-to/library.md#test-your-program)"
-            )
+        current_program()  # Its first call lets Pulumi's mocks accept state migrations.
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Store the state. This is a state migration that changes nothing."""

@@ -15,13 +15,13 @@ lazy from talos_stacks.platforms.gateway import PortForwardError
 from ..inputs.plan import RenderedStack, missing_secrets, validation_error
 from ..runtime.messages import as_run_error
 from ..runtime.registry import current_program
-from ..runtime.sdk import after_last_step, at_end_of_run, is_inline_program
+from ..runtime.sdk import after_last_step, at_end_of_run, is_dry_run, is_inline_program
 
 
 async def open_gateway_ports(plan: RenderedStack) -> None:
     """Open the ports until Pulumi has run its last step, unless a command has. Raises ``pulumi.RunError``."""
     is_unit_test = not isinstance(settings.get_monitor(), ResourceMonitorStub)
-    if pulumi.runtime.is_dry_run() or is_unit_test or current_program().instructions.has_managed_port_forwards:
+    if is_dry_run() or is_unit_test or current_program().instructions.has_managed_port_forwards:
         return
     if not plan.topology.platform.gateway_addresses:
         return

@@ -23,6 +23,7 @@ lazy from talos_stacks.migration.running_cluster import find_running_cluster
 
 from ..inputs.plan import validation_error
 from ..inputs.project_folder import project_folder
+from ..runtime.sdk import is_dry_run
 
 _MANUAL = "docs/how-to/deploy.md#the-address-of-a-new-cluster"
 _PREVIEW_SECONDS = 2.0
@@ -61,7 +62,7 @@ async def require_free_endpoint(topology: Topology, ca: KeyPair | None, deployed
     if deployed.is_bootstrapped or topology.kubeadm:
         return
     servers = [server for server in _servers(topology) if not topology.unknown.is_in(server.value)]
-    within = _PREVIEW_SECONDS if pulumi.runtime.is_dry_run() else _UPDATE_SECONDS
+    within = _PREVIEW_SECONDS if is_dry_run() else _UPDATE_SECONDS
     certificates = await asyncio.gather(*(_api_certificate(server, within) for server in servers))
     answers = {server: crt for server, crt in zip(servers, certificates, strict=True) if crt}
     if not answers:

@@ -53,6 +53,7 @@ from ..changes.talos_version import depends_on_pods, nodes_with_new_behavior
 from ..inputs.plan import RenderedStack
 from ..inputs.project_folder import project_folder
 from ..runtime.registry import current_program
+from ..runtime.sdk import is_dry_run
 lazy from .migration_repairs import find_repairs
 
 _CONCURRENCY = 50
@@ -95,7 +96,7 @@ async def with_drift(
 
     pending = PendingChanges(plan.topology, state, config_of)
     drift = await find_drift(pending, admin_candidates(state)[0], replaced, _confirmed_nodes(plan))
-    if pulumi.runtime.is_dry_run():
+    if is_dry_run():
         send(ProgramReport(found=found_work(stored, drift.state)))
     for name, actions in drift.state.ahead.drift.items():
         pulumi.log.warn(f"{name}: differs from the Pulumi state, so this update will {actions}")
@@ -105,7 +106,7 @@ async def with_drift(
         send(ProgramReport(unverified=[problem]))
     if names := join_names(sorted(drift.uncompared), limit=5):
         send(ProgramReport(caveats=[f"{names} could not be checked for drift when the update began"]))
-        if pulumi.runtime.is_dry_run() and not is_report_requested():  # Only a command holds the update to its preview.
+        if is_dry_run() and not is_report_requested():  # Only a command holds the update to its preview.
             pulumi.log.warn(f"{names}: cannot be checked for drift; the update undoes any, which may need a reboot")
     if migration := plan.topology.migration:
         send(ProgramReport(caveats=[f"{node.name} still runs kubeadm" for node in migration.left]))
@@ -127,7 +128,7 @@ def is_part_of_update() -> bool:
     instructions = current_program().instructions
     if instructions.is_deletion_check or isinstance(settings.get_monitor(), mocks.MockMonitor):
         return False
-    if instructions.precedes_update or not pulumi.runtime.is_dry_run():
+    if instructions.precedes_update or not is_dry_run():
         return True
     return any(command.operation == "up" for command in invocations(pulumi.get_stack()))
 
@@ -235,7 +236,7 @@ async def _read_time_servers(change: StackChange) -> tuple[set[str], set[str]]:
     servers = await _query(change, names, lambda client, _: hardware.read_time_servers(client))
     own = {name for name, listed in servers.items() if listed != [DEFAULT_TIME_SERVER]}
     unknown = {final.node.name for final in configs if final.node.hold}
-    if not pulumi.runtime.is_dry_run():
+    if not is_dry_run():
         unknown |= {final.node.name for final in configs if uses_dhcp(final)} - servers.keys()
     return own, unknown
 
@@ -263,7 +264,7 @@ async def _read_host_paths(change: StackChange) -> Mapping[str, Sequence[str]] |
         async with QUICK_PROBE.client_pool(admin_candidates(state)[0]) as client_pool:
             return await poll_api(client_pool, servers, servers[-1], QUICK_PROBE, host_path_users)
     except NotReady, KubernetesError:
-        if not pulumi.runtime.is_dry_run():
+        if not is_dry_run():
             return None
     pulumi.log.warn("Kubernetes does not respond, so only the update can check its pods against the new Talos version")
     return {}

@@ -45,6 +45,7 @@ from ..nodes.hooks import Rejections
 from ..runtime.held_registration import Request
 from ..runtime.messages import ERASURE_MANUAL, as_run_error, log_note, name_list, replacement_hint
 from ..runtime.registry import MANUAL, HeldMachine, HeldMachines, current_program
+from ..runtime.sdk import is_dry_run
 lazy from ..rollout.located_nodes import MachineUpdates
 
 _REMOVAL_MANUAL = "docs/how-to/own-machines.md#remove-a-node"
@@ -163,7 +164,7 @@ class MachineSteps:
         if self._is_replacing and any(map(self._is_kept, self._members)):
             log_note("this update replaces a machine, so changes to the other machines wait for the next update")
         running = [node for node in self._members if self._is_running(node)]
-        has_gates = bool(running) and not pulumi.runtime.is_dry_run()
+        has_gates = bool(running) and not is_dry_run()
         with as_run_error(NotReady, OperationError):
             unhealthy = await self._updates.find_unhealthy(running) if has_gates else frozenset()
             new = [asyncio.create_task(self._release_new(node)) for node in self._new_nodes]
@@ -233,13 +234,13 @@ class MachineSteps:
                 ignored = self._ignored_inputs(node, request)
                 machine.registration.release(delete_before_replace=may_delete, ignore_changes=ignored)
                 current = await resource.id.future()
-            if not (current or pulumi.runtime.is_dry_run()):
+            if not (current or is_dry_run()):
                 self._failure = f"{node.name}: its machine has failed, so no further node was changed"
                 raise pulumi.RunError(self._failure)
         if stored.get(MACHINE) not in (None, current):
             # An earlier update may have created it. Pulumi deletes the old machine after any program that succeeds.
             self._add_replacement(node, self._obstacles(node))
-        if pulumi.runtime.is_dry_run() and node.name in self._replaced:
+        if is_dry_run() and node.name in self._replaced:
             await self._addresses[node.name]  # It may be an output that repeats an input of the machine.
             self._reject(node, self._address_conflicts(node))
 
@@ -262,7 +263,7 @@ class MachineSteps:
     def _add_replacement(self, node: Node, obstacles: Iterable[str]) -> None:
         self._reject(node, obstacles)
         self._replaced.add(node.name)
-        if self._is_kept(node) and not pulumi.runtime.is_dry_run():  # A preview first collects all nodes.
+        if self._is_kept(node) and not is_dry_run():  # A preview first collects all nodes.
             self._reject_unnamed()
 
     def _reject_unnamed(self) -> None:
@@ -288,7 +289,7 @@ class MachineSteps:
             return
         if key := _frozen_by(node):
             self._reject(node, [f"has `{key}`, but its machine would be updated; undo that change, or remove the key"])
-        elif pulumi.runtime.is_dry_run():
+        elif is_dry_run():
             log_note(f"{node.name} is drained for the update of its machine, which may restart it")
             send(ProgramReport(machine_updates=[node.name]))
         else:

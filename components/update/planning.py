@@ -21,7 +21,7 @@ from ..inputs.substitutes import deployed_settings
 from ..inputs.topology import load_settings, read_given
 from ..runtime.messages import name_list
 from ..runtime.registry import current_program
-from ..runtime.sdk import require_pulumi_version, resolve_depends_on
+from ..runtime.sdk import is_dry_run, require_pulumi_version, resolve_depends_on
 from .own_parts import MachineSteps, check_machines, with_own_parts
 from .state_loader import StateLoader
 
@@ -71,7 +71,7 @@ class Planning:
         self._given = given = read_given(args.topology)
         self._held = current_program().machines
         # A draft of all checks keeps an update from changing a machine for a topology that it then rejects.
-        if given.is_plain or (given.machines and not pulumi.runtime.is_dry_run()):
+        if given.is_plain or (given.machines and not is_dry_run()):
             self.topology, self.secrets_source = self.draft.topology, self.draft.secrets_source
         else:
             require_pulumi_version()

@@ -26,6 +26,7 @@ lazy from talos_stacks.lifecycle.updates.settled import is_settled
 
 from ..inputs.topology import topology_output
 from ..runtime.registry import current_program
+from ..runtime.sdk import is_dry_run
 from .checks import CheckedChange
 from .shared import SharedResources, config_of
 
@@ -36,7 +37,7 @@ _INPUTS = "inputs"
 def report_differences(change: CheckedChange, shared: SharedResources) -> None:
     """Report the differences once the configs are generated. The command can read only a stack file's topology."""
     plan, deployed = change.plan, change.deployed
-    if not (pulumi.runtime.is_dry_run() and is_report_requested()):
+    if not (is_dry_run() and is_report_requested()):
         return
     if topology_output(plan):  # The next report replaces this one, unless a config stays unknown.
         cluster = compare_nodes(PendingChanges(plan.topology, deployed), unconfigured_members(deployed))
@@ -77,7 +78,7 @@ def with_inputs(change: CheckedChange, bundle: pulumi.Output[Bundle], finished: 
             send(ProgramReport(is_settled=True))
         return finished
 
-    if not pulumi.runtime.is_dry_run():
+    if not is_dry_run():
         return pulumi.Output.from_input(store())
     # The user's own program may export what no input shows, or wait for the cluster's health.
     if program.instructions.precedes_update and is_standard_program(Path(sys.argv[0])):

@@ -103,6 +103,7 @@ def test_status_is_that_of_the_guide(kind, status, new):
         "voters": members,
         "membersDown": 0,
         "quorum": True,
+        "otherNodes": 0,
         "endpoint": topology.endpoint.url,
         "endpointAnswers": True,
     }

@@ -11,6 +11,7 @@ CLUSTER = {
     "voters": 3,
     "membersDown": 0,
     "quorum": True,
+    "otherNodes": 0,
     "endpoint": "https://10.0.0.5:6443",
     "endpointAnswers": True,
     "certificates": {"talosCA": "2036-01-01"},

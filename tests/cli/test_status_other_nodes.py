@@ -42,6 +42,14 @@ def test_working_nodes_of_an_autoscaler_are_one_note(project, memory):
     assert note.endswith(": scaled-1, scaled-2") and findings == []
 
 
+def test_nodes_outside_the_stack_are_counted(project, memory):
+    for number in (1, 2):
+        memory.kubernetes.nodes[f"scaled-{number}"] = node(f"scaled-{number}", f"192.0.2.10{number}")
+    memory.kubernetes.set_ready("scaled-2", False)
+    _, out, _ = project.command("status")
+    assert "; 1 of 2 Nodes outside the stack ready" in out and "scaled-1, scaled-2 (not ready)" in out
+
+
 def test_nodes_of_the_stack_are_not_named_although_they_retire_or_lack_their_entry(project):
     project.stack["nodes"][-2]["retire"] = True
     del project.stack["nodes"][-1]

@@ -47,8 +47,7 @@ def test_program_with_an_existing_pki_shares_a_kubeconfig_with_another_team():
 
     async def platform():
         exec(snippet("from_pki", "existing-pki"), names)
-        exec(textwrap.dedent(snippet("cluster.public_kubeconfig", "existing-pki")), names)
-        names["public"] = await names["cluster"].public_kubeconfig.future()
+        names["public"] = await names["cluster"].outputs["publicKubeconfig"].future()
 
     async def shop():
         exec(textwrap.dedent(snippet("add_token", "existing-pki")), team)

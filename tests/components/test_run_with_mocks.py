@@ -1,6 +1,7 @@
 """The public helper for a user's unit tests."""
 
 import asyncio
+import json
 import shutil
 import subprocess
 import sys
@@ -10,6 +11,7 @@ import pytest
 
 from talos_stacks import Cluster, ClusterArgs, run_with_mocks
 from talos_stacks.project import stack_names
+from talos_stacks.topology.platforms import PLATFORMS
 from tests.checkout import ROOT
 from tests.components.library_guide import snippet, write_program
 from tests.components.mocked import run_program
@@ -40,11 +42,40 @@ def test_unit_test_of_the_guide_passes(project):
     assert "1 passed in" in result.stdout and not result.stderr, result.stdout + result.stderr
 
 
-def test_error_under_bare_mocks_names_the_helper(project):
-    loop = "import asyncio; asyncio.set_event_loop(asyncio.new_event_loop())\n"  # Pulumi needs this.
-    bare = loop + "import pulumi, unittest.mock\npulumi.runtime.set_mocks(unittest.mock.Mock())\n"
-    error = python(project, "-c", bare + snippet("TopologyArgs(")).stderr
-    assert "run the program with `talos_stacks.run_with_mocks`" in error
+def test_unit_tests_with_pulumis_own_mocks_pass_and_leave_real_runs_alone(project):
+    topology = snippet("TopologyArgs(").rpartition("cluster =")[0]
+    others = f"""
+import json, socket
+from talos_stacks import run_with_mocks
+from talos_stacks.components.inputs import plan
+from talos_stacks.components.runtime.sdk import is_dry_run
+
+def test_every_platform_runs_without_a_network(monkeypatch):
+    attempts = []
+    monkeypatch.setattr(socket.socket, "connect", attempts.append)
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *arguments: attempts.append(arguments))
+    for settings in json.loads({json.dumps([small_cluster(kind) for kind in PLATFORMS])!r}):
+        texts = []
+        pulumi.runtime.set_mocks(Mocks())
+        pulumi.runtime.test(lambda: Cluster("main", ClusterArgs(settings)).talosconfig.apply(texts.append))()
+        assert texts and not pulumi.runtime.is_dry_run()
+    assert attempts == [] and run_with_mocks(lambda: Cluster("edge", ClusterArgs(topology)) and None).machine_configs
+
+def test_real_run_gets_no_placeholder():
+    pulumi.runtime.settings.configure(pulumi.runtime.settings.Settings("project", "stack"))
+    assert not is_dry_run() and plan.missing_secrets(pulumi.Config(), {{"token": "a patch"}})
+"""
+    (project / "test_program.py").write_text(topology + snippet("set_mocks(Mocks())") + others)
+    result = python(project, "-m", "pytest", "-q")
+    assert "3 passed" in result.stdout and not result.stderr, result.stdout + result.stderr
+
+
+def test_program_of_the_guide_serves_several_stacks(tmp_path):
+    (tmp_path / "__main__.py").write_text(snippet("SITES"))
+    for name, address in (("north", "10.1.0.11"), ("south", "10.2.0.11")):
+        (tmp_path / f"Pulumi.{name}.yaml").write_text("config: {}\n")
+        outputs = run_with_mocks(stack=name, folder=tmp_path).outputs
+        assert f"https://{address}:6443" in outputs["publicKubeconfig"]
 
 
 @pytest.mark.parametrize("name", sorted({*stack_names(ROOT)} - {"staging-foundation"}))
@@ -65,7 +96,8 @@ def test_no_lazy_import_keeps_a_mock(project):
             if name.startswith("talos_stacks") and module is not mocks:
                 for key, value in vars(module).items():
                     is_function = type(value) is type(lambda: None) and value.__module__ == mocks.__name__
-                    if (is_function and key != "run_with_mocks") or isinstance(value, unittest.mock.Mock):
+                    is_entry = key in ("run_with_mocks", "extend_plain_mocks")
+                    if (is_function and not is_entry) or isinstance(value, unittest.mock.Mock):
                         print(name, key)
     """
     result = python(project, "-c", code)

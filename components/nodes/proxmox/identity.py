@@ -14,6 +14,7 @@ from talos_stacks.state import StateIndex
 from talos_stacks.state.proxmox import VM_IDENTITY, identity_output
 from talos_stacks.topology import Node
 
+from ...runtime.sdk import is_dry_run
 from ..base import PlatformArgs
 from ..machine_reports import MachineReport, MachineReports, reject_import
 from .deployed import DeployedVm
@@ -52,7 +53,7 @@ class Identities:
         """Compare the VMs with what their nodes report. Raises ``pulumi.RunError`` if an import has a wrong VM."""
         nodes = {node.name: node for node in (*reports.topology.nodes, *reports.topology.retiring)}
         vm_ids = {node.name: vm_of(node).vm_id for node in reports.importing}
-        if pulumi.runtime.is_dry_run():
+        if is_dry_run():
             self._expect_unfinished_imports(reports.topology.nodes)
         else:
             vm_ids |= {name: self._vms[name].vm_id for name in sorted(self._unrecorded & nodes.keys())}
@@ -72,7 +73,7 @@ class Identities:
         is_new = vm is None or name in self.replaced
         if not is_new and name not in self._unrecorded:
             return {}
-        if pulumi.runtime.is_dry_run():  # a saved plan must allow any value
+        if is_dry_run():  # a saved plan must allow any value
             return {VM_IDENTITY: pulumi.UNKNOWN}
         if uuid := self._awaiting_import.get(name):
             return {VM_IDENTITY: vm_id.apply(lambda _: identity_output(uuid))}

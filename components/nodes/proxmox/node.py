@@ -8,6 +8,7 @@ import pulumi_proxmoxve as proxmoxve
 from talos_stacks.core import tokens
 from talos_stacks.topology.platforms.proxmox.settings import vm_tags
 
+from ...runtime.sdk import is_dry_run
 from ..base import NodeArgs, NodeComponent, ProvisionedNode, ReplacementRejected
 from . import devices
 from .devices import input_keys
@@ -76,7 +77,7 @@ class Node(NodeComponent):
             tags.update(shared.tags)
         cloud_init = None if settings.dhcp else devices.cloud_init(args.topology, node, settings, moves=moves_drives)
         dependencies: pulumi.Input[Sequence[pulumi.Resource]] = args.providers
-        if name in platform.identities.replaced and not pulumi.runtime.is_dry_run():
+        if name in platform.identities.replaced and not is_dry_run():
             dependencies = pulumi.Output.from_input(self._check_old_vm(name, args))
         vm = proxmoxve.VmLegacy(
             name,

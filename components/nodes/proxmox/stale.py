@@ -22,6 +22,7 @@ from talos_stacks.platforms.proxmox.guests import Guest, VmIdentity
 from talos_stacks.state import StateIndex
 from talos_stacks.state.proxmox import stale_uuids
 
+from ...runtime.sdk import is_dry_run
 from ..base import PlatformArgs
 from .observations import POLL_INTERVAL
 from .provider import settings_of
@@ -100,7 +101,7 @@ async def _report(client: Client, name: str, vm: ObservedVm, *, must_stop: bool)
     if not must_stop:
         condition = "It runs" if vm.is_running else "Do not start it"
         pulumi.log.warn(f"{subject}. {condition}, with the address and the identity of {name}; {removal}")
-    elif pulumi.runtime.is_dry_run():
+    elif is_dry_run():
         pulumi.log.warn(f"{subject}. The update stops it first, and keeps it from starting at boot; {removal}")
     else:
         try:

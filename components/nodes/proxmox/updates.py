@@ -9,6 +9,7 @@ from talos_stacks.clients.proxmox import ProxmoxError
 from talos_stacks.clients.proxmox_vm import ObservedVm
 from talos_stacks.findings import join_names
 
+from ...runtime.sdk import is_dry_run
 from ..hooks import run_error_hooks
 from .deployed import DeployedVm
 from .observations import start_vm, stop_vm
@@ -55,7 +56,7 @@ class VmUpdates:
         if update:
             change = self._changes[name] = VmChange.of(update, deployed, self._shared_vms.shared.get(name))
         observations = self._queries.observations
-        read = observations.first if pulumi.runtime.is_dry_run() else observations.now
+        read = observations.first if is_dry_run() else observations.now
         observation = await read(deployed.vm_id)
         if not observation.has_token:
             if change and change.rewrites_disks:

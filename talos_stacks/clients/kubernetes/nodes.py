@@ -147,6 +147,12 @@ def match(addresses: Mapping[str, str], listed: Sequence[Node]) -> dict[str, Nod
     return {name: node for name, node in matched.items() if node}
 
 
+def unmatched(addresses: Mapping[str, str], listed: Sequence[Node]) -> list[Node]:
+    """Return the Nodes that belong to none of these machines."""
+    own = {node.name for node in match(addresses, listed).values()}
+    return [node for node in listed if node.name not in own]
+
+
 async def current_revision(client: Client) -> int:
     """Return the revision of etcd, which Kubernetes reports as the resource version of a list."""
     listed = await client.get(_NODES, limit="1")

@@ -193,10 +193,9 @@ async def observe_cluster(
 
 def _other_nodes(topology: Topology, listed: Sequence[KubernetesNode]) -> tuple[KubernetesNode, ...]:
     addresses = {node.name: str(node.address) for node in topology.nodes}
-    own = {found.name for found in nodes.match(addresses, listed).values()}
-    for old in topology.migration.kubeadm.nodes if topology.migration else ():
-        own.update(found.name for found in listed if found.is_at(str(old.address), old.name))
-    return tuple(found for found in listed if found.name not in own)
+    machines = topology.migration.kubeadm.nodes if topology.migration else ()
+    others = nodes.unmatched(addresses, listed)
+    return tuple(found for found in others if not any(found.is_at(str(old.address), old.name) for old in machines))
 
 
 async def _query_takeovers(

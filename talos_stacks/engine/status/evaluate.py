@@ -7,6 +7,7 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Any
 
 from talos_stacks.clients.kubernetes.addons import NOT_USABLE
+from talos_stacks.clients.kubernetes.nodes import Node as KubernetesNode
 from talos_stacks.clients.talos.models import Stage
 from talos_stacks.engine.status import collect
 from talos_stacks.engine.status.collect import ClusterObservation
@@ -101,6 +102,7 @@ class Status:
         nodes = tuple(_node_row(node, observed, desired) for node in topology.nodes)
         expiries = desired.certificate_expiries()
         support = TalosSupport.of(observed.machines, datetime.now(UTC).date())
+        others = _other_nodes(desired, observed)
         cluster = {
             "name": topology.name,
             "talos": _distinct_versions(row["version"] for row in nodes),
@@ -110,6 +112,8 @@ class Status:
             "voters": len(observed.etcd.etcd.voters),
             "membersDown": sum(1 for it in observed.etcd.etcd.members if it.view and it.view.in_file and not it.up),
             "quorum": observed.etcd.etcd.has_quorum,
+            "otherNodes": len(others),
+            "otherNodesReady": sum(node.ready for node in others),
             "endpoint": topology.endpoint.url,
             "endpointAnswers": None if observed.unchecked else observed.kubernetes is not None,
             "certificates": {name: _format_date(expiry) for name, expiry in expiries.items()},
@@ -128,7 +132,7 @@ class Status:
             *_record_findings(topology, observed, lambda: desired.state is not None and is_updating()),
             *_removal_findings(observed, lambda: desired.state is not None and is_updating()),
             *_cluster_findings(topology, observed, unfinished),
-            *_other_node_findings(desired, observed),
+            *_other_node_findings(others),
             *_expiry_findings(expiries),
         )
         notes = (_unchecked_note(topology, observed),) if observed.unchecked and observed.unchecked.denied else ()
@@ -146,7 +150,7 @@ class Status:
                 *(str(record) for record in combine_per_node(observed.open_records) if record.is_held),
                 *_secure_boot_notes(observed),
                 *_renewal_notes(observed),
-                *_other_node_notes(desired, observed),
+                *_other_node_notes(others),
                 *observed.takeovers,
                 *observed.stale_vms.notes,
                 *support.notes,
@@ -439,23 +443,22 @@ def _kubernetes_findings(topology: Topology, observed: ClusterObservation, ignor
             )
 
 
-def _other_nodes(desired: DesiredState, observed: ClusterObservation, *, is_reporting: bool) -> list[str]:
+def _other_nodes(desired: DesiredState, observed: ClusterObservation) -> list[KubernetesNode]:
     """A node that is only in the state has a finding of its own."""
-    names = (node.name for node in observed.other_nodes if node.is_reporting == is_reporting)
-    return [name for name in names if name not in desired.unlisted_nodes]
+    return [node for node in observed.other_nodes if node.name not in desired.unlisted_nodes]
 
 
-def _other_node_findings(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
-    for name in _other_nodes(desired, observed, is_reporting=False):
+def _other_node_findings(others: Iterable[KubernetesNode]) -> Iterator[str]:
+    for name in (node.name for node in others if not node.is_reporting):
         yield (
             f"the Node {name} belongs to no node of this stack, and its kubelet is silent, which stops the rolling"
             f" update of a DaemonSet; if its machine is gone, run `kubectl delete node {name}`"
         )
 
 
-def _other_node_notes(desired: DesiredState, observed: ClusterObservation) -> Iterator[str]:
+def _other_node_notes(others: Iterable[KubernetesNode]) -> Iterator[str]:
     """A working Node from elsewhere, such as an autoscaler's, is no problem of the cluster."""
-    if names := _other_nodes(desired, observed, is_reporting=True):
+    if names := [node.name + ("" if node.ready else " (not ready)") for node in others if node.is_reporting]:
         yield f"Nodes that belong to no node of this stack, and that `up` leaves alone: {', '.join(names)}"
 
 

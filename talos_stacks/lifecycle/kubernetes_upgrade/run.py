@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
-from talos_stacks.clients.kubernetes import Client, KubernetesError, nodes
+from talos_stacks.clients.kubernetes import Client, KubernetesError, Node, nodes
 from talos_stacks.clients.kubernetes.objects import requested_removed_apis, stored_removed_resources
 from talos_stacks.clients.talos import ApplyMode, Code, Credentials, TalosError
 from talos_stacks.clients.talos.machine_config import (
@@ -24,6 +24,7 @@ from talos_stacks.clients.talos.machine_config import (
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.core.errors import OperationError
+from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.health import vip
 from talos_stacks.lifecycle.health.conditions import KUBELET as KUBELET_HEALTHY
 from talos_stacks.lifecycle.health.conditions import (
@@ -60,6 +61,9 @@ from talos_stacks.machinery.component_arguments import removed_in, resources_rem
 from talos_stacks.machinery.releases.compatibility import SUPPORT, kubernetes_upgrade_path_error
 from talos_stacks.machinery.releases.versions import KUBELET_VARIANTS, Contract, parse_tag, read_version
 from talos_stacks.state.differences import Group
+
+_KUBELET_SKEW = 3
+"""The minor versions that a kubelet may be older than kube-apiserver (Kubernetes's version skew policy)."""
 
 
 class Preflight:
@@ -122,6 +126,9 @@ class Preflight:
             elif not node.ready:
                 problems.append(f"{label(machine)}: its Node is not ready; see `kubectl describe node {node.name}`")
         target = parse_tag(self._version)
+        if target and _raises_api_servers(target.contract, configurations):
+            addresses = {member.machine.name: member.machine.address for member in self._members}
+            problems += _check_skew(target.contract, nodes.unmatched(addresses, registered))
         if target and _changes_minor_version(target.contract, configurations):
             for lines in await asyncio.gather(*map(self._check_requested_apis, self._control_planes)):
                 problems += lines
@@ -147,6 +154,24 @@ class Preflight:
 def _changes_minor_version(target: Contract, configurations: Mapping[str, str]) -> bool:
     tags = (tag(image) for text in configurations.values() for image in images(text).values())
     return any(version and version.contract != target for version in map(parse_tag, tags))
+
+
+def _raises_api_servers(target: Contract, configurations: Mapping[str, str]) -> bool:
+    """Once all API servers have the minor version, stopping the upgrade helps no kubelet."""
+    versions = (parse_tag(tag(images(text).get(API_SERVER.name, ""))) for text in configurations.values())
+    return any(version and version.contract < target for version in versions)
+
+
+def _check_skew(target: Contract, others: Sequence[Node]) -> Iterator[str]:
+    """Check the Nodes that this upgrade leaves as they are."""
+    oldest = Contract(target.major, target.minor - _KUBELET_SKEW)
+    versions = ((node, parse_tag(node.kubelet)) for node in others)
+    names = [f"{node.name} ({node.kubelet})" for node, version in versions if version and version.contract < oldest]
+    if names:
+        yield (
+            f"{join_names(names, limit=10)}: Kubernetes {target} supports only kubelets from {oldest} on, and the stack"
+            " does not upgrade these Nodes; replace their machines first, or delete the Node of a machine that is gone"
+        )
 
 
 def _check_config(member: NodeImages, text: str) -> Iterator[str]:

@@ -118,7 +118,8 @@ def write(run: Run, pulumi: Path, sources: Sequence[Path]) -> None:
     write_script(run.bin / "talos-stacks", [*python, "-m", "talos_stacks.cli"])
     write_language_host(run.bin, pulumi)
     if not shutil.which("pulumi-resource-pulumi-python"):
-        write_script(run.bin / "pulumi-resource-pulumi-python", [*python, "-u", "-m", "pulumi.dynamic"])
+        # Without -P, as in Pulumi's own script, so that the project's modules are found.
+        write_script(run.bin / "pulumi-resource-pulumi-python", [sys.executable, "-u", "-m", "pulumi.dynamic"])
     write_script(run.bin / "pulumi-resource-talos-lifecycle", [*python, "-m", "talos_stacks.engine.plugin"])
     for name in _FAKE_PROVIDERS:
         if not uses_real_plugins() or name in _PLATFORM_PROVIDERS:

@@ -23,6 +23,7 @@ from talos_stacks.lifecycle.rollout.order import RolloutOrder, TimeLimitReached
 from talos_stacks.lifecycle.rotation.apply import ConfigUpdater
 from talos_stacks.machinery import generate_secrets
 from talos_stacks.state.differences import Group
+from tests.clients.kubernetes.server import node
 from tests.memory_cluster.calls import ALWAYS
 from tests.memory_cluster.errors import RpcError
 from tests.memory_cluster.machine import KUBERNETES
@@ -168,6 +169,39 @@ async def test_node_that_is_not_ready_or_not_registered_stops_the_upgrade_before
     assert "its Node is not ready; see `kubectl describe node w1`" in await rejection(memory)
     del memory.kubernetes.nodes["w1"]
     assert "its Node is not registered; see `kubectl get nodes`" in await rejection(memory)
+
+
+@pytest.fixture
+def no_removed_apis(monkeypatch):
+    for name in ("requested_removed_apis", "stored_removed_resources"):
+        monkeypatch.setattr(f"talos_stacks.lifecycle.kubernetes_upgrade.run.{name}", AsyncMock(return_value=[]))
+
+
+def add_other_node(memory, kubelet):
+    other = memory.kubernetes.nodes["scaled"] = node("scaled", "192.0.2.200")
+    other["status"]["nodeInfo"]["kubeletVersion"] = kubelet
+    return other
+
+
+@pytest.mark.usefixtures("no_removed_apis")
+async def test_kubelet_outside_the_stack_that_would_be_too_old_stops_the_upgrade_until_it_is_replaced(memory):
+    add_other_node(memory, "v1.32.4")
+    for machine in memory.machines.values():
+        configure(machine, "v1.35.4")
+    for _ in range(2):
+        assert "scaled (v1.32.4): Kubernetes v1.36 supports only kubelets from v1.33 on" in await rejection(memory)
+    other = add_other_node(memory, "v1.33.0")
+    before = repr(other)
+    await upgrade(memory)
+    assert NEW in memory["w1"].config and repr(memory.kubernetes.nodes["scaled"]) == before
+
+
+@pytest.mark.usefixtures("no_removed_apis")
+async def test_old_kubelet_outside_the_stack_stops_no_upgrade_whose_api_servers_have_the_minor_version(memory):
+    add_other_node(memory, "v1.29.0")
+    configure(memory["w1"], "v1.35.4")
+    await upgrade(memory)
+    assert NEW in memory["w1"].config
 
 
 async def test_all_unreachable_nodes_are_named_before_any_change(memory):

@@ -140,8 +140,13 @@ def _format_status(status: Status) -> Iterator[str]:
 def _summarize(cluster: Mapping[str, Any]) -> str:
     return (
         f"{cluster['name']}: Talos {cluster['talos']}, Kubernetes {cluster['kubernetes']}; {_etcd_summary(cluster)};"
-        f" {cluster['endpoint']} {_ENDPOINT_STATES[cluster['endpointAnswers']]}"
+        f" {cluster['endpoint']} {_ENDPOINT_STATES[cluster['endpointAnswers']]}{_count_other_nodes(cluster)}"
     )
+
+
+def _count_other_nodes(cluster: Mapping[str, Any]) -> str:
+    count = cluster["otherNodes"]
+    return f"; {cluster['otherNodesReady']} of {plural(count, 'Node')} outside the stack ready" if count else ""
 
 
 def _etcd_summary(cluster: Mapping[str, Any]) -> str:
