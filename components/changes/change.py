@@ -23,6 +23,8 @@ class Observations:
     harmless_volumes: Set[tuple[str, str]] = frozenset()
     """The node and the name of each changed user volume that already is as its new config says, or does not work."""
     silent_nodes: Set[str] = frozenset()
+    talos_platforms: Mapping[str, str] = frozendict()
+    """The platform that each node reports whose installer changes to another platform's."""
     host_paths: Mapping[str, Sequence[str]] | None = field(default_factory=dict)
     """The pods that mount each path of their node, or None if Kubernetes did not respond."""
     kept: Mapping[str, Sequence[str]] = frozendict()

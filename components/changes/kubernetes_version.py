@@ -31,7 +31,7 @@ from talos_stacks.machinery.releases.compatibility import (
 )
 from talos_stacks.machinery.releases.versions import Contract, Version, image_version, parse_tag
 from talos_stacks.topology import Node, Topology
-from talos_stacks.topology.images import USUAL_FORMATS
+from talos_stacks.topology.talos_platforms import platform_of_installer
 
 from ..runtime.messages import PlanNote, node_list
 from .change import StackChange
@@ -371,25 +371,29 @@ def check_secure_boot_kept(change: StackChange) -> Iterator[Finding]:
         yield Finding.at(("images", image, "secureBoot"), NOTHING, message, f"set it to true ({_UNPIN})")
 
 
-def check_talos_platform_kept(change: StackChange) -> Iterator[Finding]:
-    """Reject the installer of another platform, with which a node would boot without its platform's network."""
+def platform_changes(change: StackChange) -> Iterator[tuple[Node, str]]:
+    """Yield each node whose installer ``talosPlatform`` changes to another platform's, with the old platform."""
     topology = change.topology
-    if topology.platform.kind != "bare-metal":
-        return
-    wanted = topology.platform.talos_platform
+    for old, node in change.existing_nodes if topology.platform.kind == "bare-metal" else ():
+        image, platform = topology.image_of(node), platform_of_installer(old.images.installer)
+        is_derived = topology.installs(node) and not (image.installer or image.installer_name)
+        if is_derived and platform not in ("", topology.platform.talos_platform):
+            yield node, platform
+
+
+def check_talos_platform_kept(change: StackChange) -> Iterator[Finding]:
+    """Reject the installer of a platform that a node does not report, with which it would boot without its network."""
+    wanted = change.topology.platform.talos_platform
     affected: dict[tuple[str, str], list[Node]] = defaultdict(list)
-    for old, node in change.existing_nodes:
-        image, applied = topology.image_of(node), FactoryInstaller.parse(old.images.installer)
-        if applied and topology.installs(node) and not (image.installer or image.installer_name):
-            platform = applied.name.removesuffix("-installer")
-            if platform in USUAL_FORMATS and platform != wanted:
-                affected[platform, node.image].append(node)
-    for (platform, image_name), nodes in affected.items():
-        message = f"differs from {platform}, the platform of the installer on {node_list(nodes)}"
-        hint = (
-            f"set it to {platform}; if `talosctl get platformmetadata` shows {wanted} there, set"
-            f" images.{image_name}.installerName to {wanted}-installer for one update"
-        )
+    for node, platform in platform_changes(change):
+        if (running := change.observed.talos_platforms.get(node.name, "")) != wanted:
+            affected[running, platform].append(node)
+    for (running, platform), nodes in affected.items():
+        message = f"differs from {running or platform}, the platform of {node_list(nodes)}"
+        hint = f"set it to {running}"
+        if not running:
+            message = f"differs from {platform}, the platform of the installer on {node_list(nodes)}"
+            hint = f"set it to {platform}, or run the update when these nodes respond and can confirm {wanted}"
         yield Finding.at(("platform", "talosPlatform"), wanted, message, hint)
 
 

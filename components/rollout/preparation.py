@@ -188,7 +188,9 @@ class Preparation(RolloutPart):
         await self._nodes_repaired()
         if is_partial_update(pulumi.get_stack()) and node.name in self._state.ahead.rollbacks:
             await self._repair.run([node], ())
-        return await self._upgrades_prepared()
+        interrupted = await self._upgrades_prepared()
+        await self._preflight.check_late(node)
+        return interrupted
 
     async def start_kubernetes_upgrade(self) -> None:
         """Give the nodes what the provider's preflight and pulls need from the new configs."""

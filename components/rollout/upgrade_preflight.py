@@ -1,23 +1,25 @@
 """Prepare a Talos upgrade: pull the images, check quorum, and take an etcd snapshot."""
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import partial
 
-from talos_stacks.clients.talos import Credentials, NotReady, TalosError
+from talos_stacks.clients.talos import Client, Credentials, NotReady, TalosError
 from talos_stacks.clients.talos.errors import NO_RESPONSE
 from talos_stacks.core import progress
 from talos_stacks.core.concurrency import Once
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.conditions import in_maintenance
-from talos_stacks.lifecycle.health.polling import WaitOptions, label, report_heartbeats
+from talos_stacks.lifecycle.health.polling import WaitOptions, label, poll_until, report_heartbeats
 from talos_stacks.lifecycle.health.pulling import LATER_CHANGES_HINT, explain_failed_pull
-from talos_stacks.lifecycle.health.unmet import Unknown
+from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.rollout.health import HealthProbe
 from talos_stacks.lifecycle.talos_upgrade.spec import is_installed
 from talos_stacks.machineconfig import NodeFacts
 from talos_stacks.machineconfig.schematic import installed_release
 from talos_stacks.topology import Node, Topology
+lazy from talos_stacks.lifecycle.inspection.fault import without_waived
+lazy from talos_stacks.lifecycle.inspection.talos_platform import platform_faults
 lazy from talos_stacks.lifecycle.node.open_records import OpenRecords, Work, read_open_records
 
 from .context import RolloutContext, RolloutPart
@@ -25,7 +27,7 @@ from .etcd_backup import back_up_etcd
 
 
 class InstallerPullError(Exception):
-    """Some nodes cannot pull their installer image. No node was upgraded."""
+    """Some nodes cannot pull their installer image, or it is for another platform. No node was upgraded."""
 
 
 async def pull_installers(
@@ -37,6 +39,7 @@ async def pull_installers(
     date. Raises one InstallerPullError that names every node whose pull failed.
     """
     is_up_to_date: dict[str, bool] = {}
+    other_platforms: list[str] = []
 
     async def pull(node: Node) -> str:
         """Return the error message, or an empty string."""
@@ -45,6 +48,9 @@ async def pull_installers(
         try:
             client = await client_pool.client(node)
             is_up_to_date[node.name] = is_installed(desired, ((await client.version()).tag, await client.schematic()))
+            if not is_up_to_date[node.name] and (problem := await _other_platform(client, topology, node)):
+                other_platforms.append(problem)
+                return ""
         except TalosError as error:
             if error.code in NO_RESPONSE or await in_maintenance(client_pool, node):
                 return ""  # The node's own gate reports it if it is still unreachable.
@@ -62,10 +68,17 @@ async def pull_installers(
     nodes = [node for node in topology.nodes if topology.installs(node) and not node.hold]
     async with wait_options.client_pool(credentials) as client_pool:
         results = await asyncio.gather(*map(pull, nodes))
+    if other_platforms:
+        raise InstallerPullError("\n".join(sorted(other_platforms)))
     if errors := [error for error in results if error]:
         hint = "check that the version and the extensions exist, and that the registry is reachable"
         raise InstallerPullError("\n".join([*errors, hint, LATER_CHANGES_HINT]))
     return is_up_to_date
+
+
+async def _other_platform(client: Client, topology: Topology, node: Node) -> str:
+    faults = without_waived(topology, node, await platform_faults(client, topology, node))
+    return "\n".join(f"{label(node)}: not upgraded: {fault}" for fault in faults)
 
 
 class UpgradePreflight(RolloutPart):
@@ -75,6 +88,7 @@ class UpgradePreflight(RolloutPart):
         super().__init__(context)
         self._probe = probe
         self._records = Once(self._read_records)
+        self._asked: Collection[str] = ()
 
     async def run(self) -> list[str]:
         """Run the preflight, and return the nodes with an interrupted upgrade.
@@ -83,6 +97,7 @@ class UpgradePreflight(RolloutPart):
         """
         topology, credentials = self._topology, await self._credentials()
         is_up_to_date = await pull_installers(topology, self._schematics, credentials, self._wait_options)
+        self._asked = is_up_to_date.keys()
         outdated = [node for node in topology.nodes if is_up_to_date.get(node.name) is False]
         if not outdated:
             return []
@@ -91,6 +106,23 @@ class UpgradePreflight(RolloutPart):
             await self._wait_until_one_can_reboot(control_planes, credentials)
             await back_up_etcd(topology, topology.controlplanes, credentials, self._wait_options, before="upgrade")
         return await self.interrupted()
+
+    async def check_late(self, node: Node) -> None:
+        """Compare the installer with the platform of a node that did not respond in `run`. Raises as that does."""
+        if node.name in self._asked or node.is_vm:
+            return
+
+        async def probe() -> str | Unmet:
+            try:
+                return await _other_platform(await client_pool.client(node), self._topology, node)
+            except TalosError as error:
+                if await in_maintenance(client_pool, node):
+                    return ""  # The hardware check covers it.
+                return Unmet(error.message, error.hint, "the Talos API to respond")
+
+        async with self._wait_options.client_pool(await self._credentials()) as client_pool:
+            if problem := await poll_until(node, probe, self._wait_options):
+                raise InstallerPullError(problem)
 
     async def interrupted(self) -> list[str]:
         return sorted((await self._records()).names_with(Work.UPGRADE, Work.DRAIN))

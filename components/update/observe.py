@@ -46,6 +46,7 @@ lazy from talos_stacks.lifecycle.updates.catch_up import find_drift
 lazy from talos_stacks.lifecycle.updates.drift import found_work
 
 from ..changes.change import Observations, StackChange
+from ..changes.kubernetes_version import platform_changes
 from ..changes.network import check_subnets
 from ..changes.read_once import check_breaking_changes, find_breakages
 from ..changes.secrets import check_removed_providers, check_secrets_stay_readable, check_tokens_stay_valid
@@ -198,6 +199,7 @@ async def observe(change: StackChange, plan: RenderedStack, state: StateIndex) -
         configs_with_secrets=_render_with_secrets(change, plan, state),
         harmless_volumes=harmless,
         silent_nodes=silent,
+        talos_platforms=await _read_platforms(change),
         host_paths=await _read_host_paths(change) if depends_on_pods(change) else {},
         kept=kept,
         not_kept=not_kept,
@@ -239,6 +241,11 @@ async def _read_time_servers(change: StackChange) -> tuple[set[str], set[str]]:
     if not is_dry_run():
         unknown |= {final.node.name for final in configs if uses_dhcp(final)} - servers.keys()
     return own, unknown
+
+
+async def _read_platforms(change: StackChange) -> dict[str, str]:
+    names = [node.name for node, _ in platform_changes(change)]
+    return await _query(change, names, lambda client, _: hardware.read_platform(client))
 
 
 async def _read_volumes(change: StackChange) -> tuple[set[tuple[str, str]], set[str]]:

@@ -1,4 +1,4 @@
-"""The patches that follow from a node's other patches: its kernel arguments and its nameservers.
+"""The patches that follow from a node's other patches: its kernel arguments, nameservers, lease and VIP token.
 
 Without ``grubUseUKICmdline``, the default before contract v1.12, the installer builds GRUB's command line from
 machine.install and ignores the image's (Talos v1.13.9, bootloader/grub/install.go). Setting that key instead would drop
@@ -7,17 +7,22 @@ what the installer carries over from the running kernel, such as net.ifnames=0, 
 Only a ResolverConfig can clear the search domains, and Talos rejects it beside machine.network.nameservers, which is
 where the nameservers are up to contract v1.13.
 
-Neither can be a built-in patch, because the result depends on the user's patches.
+None of them can be a built-in patch, because the result depends on the user's patches.
 """
 
 import json
+from collections.abc import Iterator
 from dataclasses import replace
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.machine import KERNEL_ARGUMENTS, USE_UKI_CMDLINE
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
+from talos_stacks.machineconfig.link_settings import STOPS_DEFAULT_DHCP
 from talos_stacks.machineconfig.model import PATCH, Patch
+from talos_stacks.machineconfig.placeholder import placeholder
+from talos_stacks.machineconfig.templates.context import NodeFacts
+from talos_stacks.machineconfig.templates.filters import flow
 from talos_stacks.machineconfig.version_changes.conditions import NAMESERVERS
 from talos_stacks.machinery.releases.talos_features import has_resolver_document, uses_uki_cmdline
 from talos_stacks.machinery.yaml.booleans import parse_boolean
@@ -25,6 +30,7 @@ from talos_stacks.topology import Node, Topology
 
 ARGUMENTS_SOURCE = "generated/kernel-arguments.yaml"
 _KIND = "ResolverConfig"
+_TOKEN = "apiToken"  # noqa: S105 - the name of a key
 
 
 def grub_arguments(topology: Topology, node: Node) -> tuple[str, ...]:
@@ -50,6 +56,38 @@ def _missing_arguments(patches: NodePatches) -> list[str]:
     *_, uses_image = default, *(bool(parse_boolean(entry.text)) for _, entry in patches.fields(*USE_UKI_CMDLINE))
     own = {item.text for entry in lists for item in entry.items}
     return [] if uses_image else [argument for argument in arguments if argument not in own]
+
+
+def with_platform_network(topology: Topology, node: Node, patches: tuple[Patch, ...]) -> tuple[Patch, ...]:
+    """Add what the link that a Talos platform configures needs beside the node's other patches."""
+    facts, parsed = NodeFacts(topology, node), NodePatches(topology, node, patches)
+    return (*_lease(facts, parsed), *patches, *_vip_token(facts, parsed))
+
+
+def _lease(facts: NodeFacts, patches: NodePatches) -> Iterator[Patch]:
+    """Keep DHCP on the node's link if another document turns Talos's default DHCP off."""
+    if facts.link and not facts.configures_link and any(patches.of_kind(*STOPS_DEFAULT_DHCP)):
+        documents = (_document(kind, name=facts.link.name) for kind in ("LinkConfig", "DHCPv4Config"))
+        yield Patch("generated/lease.yaml", "---\n".join(documents), is_built_in=True)
+
+
+def _vip_token(facts: NodeFacts, patches: NodePatches) -> Iterator[Patch]:
+    """Give the VIPs the stack's token for the cloud's API, unless a patch has its own."""
+    kind = facts.topology.platform.traits.vip
+    if not (facts.link and facts.vips and kind and kind.secret):
+        return
+    if any(entry.path[-1:] == (_TOKEN,) for part in patches.parts for entry in part.document.entries):
+        return
+    token = {_TOKEN: placeholder(kind.secret)}
+    documents = [_document(kind.document, name=str(vip), link=facts.link.name, **token) for vip in facts.vip_documents]
+    if not facts.has_link_documents:
+        interface = {"interface": facts.link.name, "vip": {"ip": facts.vip, kind.field: token}}
+        documents.append(f"machine:\n  network:\n    interfaces: {flow([interface])}\n")
+    yield Patch("generated/vip-token.yaml", "---\n".join(documents), frozenset({kind.secret}), is_built_in=True)
+
+
+def _document(kind: str, **values: str) -> str:
+    return f"apiVersion: v1alpha1\nkind: {kind}\n" + "".join(f"{key}: {flow(value)}\n" for key, value in values.items())
 
 
 def with_resolver_document(topology: Topology, node: Node, patches: tuple[Patch, ...]) -> tuple[Patch, ...]:

@@ -11,6 +11,7 @@ from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node
 from talos_stacks.topology.links import Addressed, Bond, OtherLink, SelectedPort, vlan_name
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 INTERFACES = ("machine", "network", "interfaces")
 VIRTUAL_KINDS = ("MacVLANConfig", "VXLANConfig")
@@ -19,8 +20,10 @@ _ADDRESSED_KINDS = (
     *("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "DummyLinkConfig", "WireguardConfig"),
     *VIRTUAL_KINDS,
 )
-LINK_KINDS = (*_ADDRESSED_KINDS, "LinkAliasConfig", "DHCPv4Config", "DHCPv6Config", "Layer2VIPConfig", "VRFConfig")
+LINK_KINDS = (*_ADDRESSED_KINDS, "LinkAliasConfig", "DHCPv4Config", "DHCPv6Config", *VIP_DOCUMENTS, "VRFConfig")
 """The documents that replace machine.network.interfaces."""
+STOPS_DEFAULT_DHCP = tuple(kind for kind in LINK_KINDS if kind not in ("LinkAliasConfig", *VIP_DOCUMENTS))
+"""With one of these, Talos starts no DHCP client of its own on any link."""
 KIND_BY_INTERFACE_KEY = {
     "bond": "BondConfig",
     "bridge": "BridgeConfig",
@@ -93,7 +96,7 @@ def link_settings(config: Configuration) -> Iterator[LinkSettings]:
             )
         elif document.kind == "DHCPv4Config":
             yield LinkSettings(document.name, dhcp=True)
-        elif document.kind == "Layer2VIPConfig":
+        elif document.kind in VIP_DOCUMENTS:
             yield LinkSettings(values.get("link", ""), vip=document.name)
 
 

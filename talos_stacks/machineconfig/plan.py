@@ -23,7 +23,11 @@ from talos_stacks.machineconfig.sources import Sources, TotalSizeError, find_unu
 from talos_stacks.topology import Node, Topology, TopologyError, load
 from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 lazy from talos_stacks.machineconfig.checks import check_all
-lazy from talos_stacks.machineconfig.derived_patches import with_kernel_arguments, with_resolver_document
+lazy from talos_stacks.machineconfig.derived_patches import (
+    with_kernel_arguments,
+    with_platform_network,
+    with_resolver_document,
+)
 lazy from talos_stacks.machineconfig.final_config import FinalConfig, build_shared_config
 lazy from talos_stacks.machineconfig.talos_access import with_talos_access
 
@@ -170,6 +174,8 @@ def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = Fals
             patches[node.name] = with_resolver_document(topology, node, patches[node.name])
         if node.name in patches and topology.image_of(node).extra_kernel_args:
             patches[node.name] = with_kernel_arguments(topology, node, patches[node.name])
+        if node.name in patches and topology.platform.traits.sets_network:
+            patches[node.name] = with_platform_network(topology, node, patches[node.name])
     keys: list[Patch] = []
     for node in topology.controlplanes:
         if node.name in patches:

@@ -73,11 +73,11 @@ class Configuration:
 
     @property
     def vips(self) -> tuple[str, ...]:
-        """The control plane VIPs, from interfaces and from Layer2VIPConfig documents."""
+        """The control plane VIPs, from interfaces and from documents."""
         devices = self.find("machine", "network", "interfaces") or ()
         parts = (part for device in devices for part in (device, *device.get("vlans", ())))
         legacy = (str(address) for part in parts if (address := (part.get("vip") or {}).get("ip")))
-        return (*legacy, *(document.name for document in self.of_kind("Layer2VIPConfig")))
+        return (*legacy, *(document.name for document in self.documents if document.kind.endswith("VIPConfig")))
 
     def key_pair(self, *path: str) -> KeyPair:
         """Return a certificate and key in PEM format, empty if unset: ``key_pair("machine", "ca")``."""

@@ -25,6 +25,7 @@ lazy from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint
 lazy from talos_stacks.project.inventory import DISK_FIELDS, InventoryError, Record, read_records
 lazy from talos_stacks.topology import stackfile
 lazy from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
+lazy from talos_stacks.topology.talos_platforms import METAL, TALOS_PLATFORMS, platform_of_installer
 
 _PORT_FIELDS = {
     "name": "name",
@@ -333,6 +334,7 @@ class StackFile:
         nodes = (_with_disks_of(node, later.get(node["name"]) or later.get(node["address"], {})) for node in self.nodes)
         described = (
             hardware_for_node(node, platform, talos, self._architecture(node))
+            | self._booted_platform(node)
             | ({"secure_boot": True} if self._image(node).get("secureBoot") else {})
             for node in nodes
         )
@@ -355,6 +357,14 @@ class StackFile:
             return read_records(self.path.parent, self.name, names)
         except InventoryError as error:
             raise StackError(str(error)) from None
+
+    def _booted_platform(self, node: Mapping[str, Any]) -> dict[str, Any]:
+        """A machine runs the platform of its installer. It has booted an ISO if its node has a disk to install to."""
+        image = self._image(node)
+        named = platform_of_installer(str(image.get("installerName") or image.get("installer")))
+        platform = named or str(mapping(self.cluster.get("platform")).get("talosPlatform"))
+        is_known = platform in TALOS_PLATFORMS and platform != METAL
+        return {"platform": platform, "from_iso": "installDisk" in node} if is_known else {}
 
     def _architecture(self, node: Mapping[str, Any]) -> str:
         return str(self._image(node).get("architecture") or self.cluster.get("architecture") or "")

@@ -4,6 +4,8 @@ from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import override
 
+PRIVATE_RANGES = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10")))
+"""The ranges of RFC 1918 and RFC 6598. ``is_private`` would also match the addresses of examples and of the lab."""
 _UNUSABLE = {
     kind: tuple(map(ip_network, ranges.split()))
     for kind, ranges in {

@@ -1,4 +1,4 @@
-"""What a Talos image consists of: its platform, extensions and overlay, and the other parts of its schematic.
+"""What a Talos image consists of: its extensions and overlay, and the other parts of its schematic.
 
 The Image Factory reports an unknown extension or overlay only when the image is downloaded, in the middle of an update.
 These lists catch it earlier. They come from the build lists of siderolabs/extensions and siderolabs/overlays, for
@@ -6,7 +6,7 @@ Talos 1.10 to 1.15. Patch releases add extensions and boards, and a private Imag
 that is missing here is only a warning. The exception is an extension that looks like a misspelling.
 """
 
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import Annotated, Literal
 
 from pydantic import Field
 
@@ -14,38 +14,9 @@ from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.topology.model import Model
 from talos_stacks.topology.types import Flag, Integer, Text, matching, typed, with_pattern
 
-METAL = "metal"
-USUAL_FORMATS = {
-    METAL: "iso",
-    "akamai": "raw.gz",
-    "alibabacloud": "qcow2",
-    "aws": "raw.xz",
-    "azure": "vhd.xz",
-    "cloudstack": "raw.gz",
-    "digital-ocean": "raw.gz",
-    "exoscale": "qcow2",
-    "gcp": "raw.tar.gz",
-    "hcloud": "raw.xz",
-    "nocloud": "raw.xz",
-    "opennebula": "raw.zst",
-    "openstack": "raw.xz",
-    "oracle": "qcow2",
-    "scaleway": "raw.zst",
-    "upcloud": "raw.xz",
-    "vmware": "ova",
-    "vultr": "iso",
-}
-"""The format that the Image Factory offers first for each platform. equinixMetal is left out: it boots only by PXE."""
-
 _COMPRESSIONS = ("", ".gz", ".tar.gz", ".xz", ".zst")
 FORMATS = ("iso", *(disk + suffix for disk in ("ova", "qcow2", "raw", "vhd") for suffix in _COMPRESSIONS))
 """The formats that the Image Factory builds for any platform. Source: its ParseFromPath in internal/profile."""
-
-if TYPE_CHECKING:
-    TalosPlatform = str
-else:
-    TalosPlatform = Literal[tuple(USUAL_FORMATS)]
-
 
 _EXTENSIONS_SINCE = {
     (10, 0): """

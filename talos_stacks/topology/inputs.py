@@ -301,9 +301,9 @@ class ClusterNetworkArgs(_SiteArgs):
     from these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may
     take from any network, and turns on `exactAddresses`."""
     vip: Input[str] | Sequence[Input[str]] | None = None
-    """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
-    dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over
-    separately."""
+    """A virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. It moves by
+    ARP, or through the API of a `platform.talosPlatform` that has one. For dual-stack, list one IPv4 and one IPv6
+    address in the same order as the node addresses; each fails over separately."""
     interface: str | None = None
     """The name of the primary network interface, if it is the same on all nodes. Needed only on platforms that do
     not determine the name."""

@@ -233,9 +233,9 @@ class ClusterNetwork(Site):
     these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may take
     from any network, and turns on `exactAddresses`."""
     vip_given: Annotated[Addresses | None, ADDRESS] = Field(default=None, alias="vip")
-    """A layer-2 virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. For
-    dual-stack, list one IPv4 and one IPv6 address in the same order as the node addresses; each fails over separately.
-    """
+    """A virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. It moves by ARP,
+    or through the API of a `platform.talosPlatform` that has one. For dual-stack, list one IPv4 and one IPv6 address in
+    the same order as the node addresses; each fails over separately."""
     interface: Interface | None = None
     """The name of the primary network interface, if it is the same on all nodes. Needed only on platforms that do not
     determine the name."""

@@ -12,6 +12,7 @@ from talos_stacks.topology.links import Link, LinkName, OtherLink
 from talos_stacks.topology.model import ADDRESS, Exclusive, Model, TemplateData
 from talos_stacks.topology.network import Addresses
 from talos_stacks.topology.role import ROLES, MachineType, Role, RoleName
+from talos_stacks.topology.talos_platforms import METAL, TALOS_PLATFORMS, PlatformTraits
 from talos_stacks.topology.types import Domain, Flag, Interface, Name
 
 
@@ -185,6 +186,11 @@ class Platform(Model):
     def talos_platform(self) -> str:
         """Talos's name for the platform of a new machine's boot image and installer."""
         return self.image_platform
+
+    @property
+    def traits(self) -> PlatformTraits:
+        """What the machines' platform can do. A stack that creates its machines also sets up what they need."""
+        return TALOS_PLATFORMS[METAL]
 
     @property
     def server_scope(self) -> str | None:

@@ -1,11 +1,16 @@
 """The configs of machines that boot the image of a Talos platform, in a stack that treats them as bare metal."""
 
+import re
+
 import pytest
 
 from talos_stacks.machineconfig import make_plan
-from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.final_config import build_shared_config
+from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
+from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
 from talos_stacks.topology import TopologyError, load
 from talos_stacks.topology.platforms import validation_mode
+from talos_stacks.topology.talos_platforms import TALOS_PLATFORMS
 from tests.examples import ROOT
 from tests.topology.samples import cloud_cluster
 from tests.versions import DEFAULT
@@ -29,12 +34,122 @@ def test_config_has_the_platforms_installer_and_leaves_the_links_alone(platform,
     assert validation_mode(final.topology) == "cloud"
 
 
+VIP = {"vip": "10.0.1.5", "interface": "eth1"}
+
+
+def private_cluster(platform, contract=DEFAULT["contract"], **network):
+    cluster = cloud_cluster(platform, {**DEFAULT, "contract": contract})
+    for number, node in enumerate(cluster["nodes"], 11):
+        node["address"] = f"10.0.1.{number}"
+    return cluster | {"network": {"nodes": "10.0.1.0/24", **network}}
+
+
+@pytest.fixture
+def plan_with(tmp_path):
+    """A function that plans a cluster with a patch for its control plane nodes."""
+
+    def plan(cluster, patch):
+        (tmp_path / "talos-stacks.json").write_text("{}")
+        (tmp_path / "patches/controlplane").mkdir(parents=True, exist_ok=True)
+        (tmp_path / "patches/controlplane/70-own.yaml.j2").write_text(patch)
+        return make_plan(cluster, patches=tmp_path / "patches")
+
+    return plan
+
+
+def first_config(plan):
+    return plan.final_config(plan.topology.nodes[0]).configuration
+
+
+def blocking(plan):
+    return [str(finding) for finding in plan.warned if finding.blocks_if_new]
+
+
+def test_interface_entry_with_a_vip_keeps_its_lease():
+    (link,) = link_settings(control_plane_config(private_cluster("nocloud", "v1.13", **VIP)).configuration)
+    assert (link.name, link.dhcp, link.vip, link.addresses) == ("eth1", True, "10.0.1.5", ())
+
+
+def test_vip_document_leaves_dhcp_on_for_all_links():
+    plan = make_plan(private_cluster("nocloud", **VIP), patches=ROOT / "patches")
+    links = [[*link_settings(plan.final_config(node).configuration)] for node in plan.topology.nodes]
+    assert links == [[LinkSettings("eth1", vip="10.0.1.5")], []]
+
+
+def test_link_keeps_its_lease_beside_a_document_that_stops_the_default_dhcp(plan_with):
+    plan = plan_with(private_cluster("nocloud", **VIP), "apiVersion: v1alpha1\nkind: DHCPv4Config\nname: eth0\n")
+    assert {link.name for link in link_settings(first_config(plan)) if link.dhcp} == {"eth0", "eth1"}
+
+
 @CONTRACTS
-def test_link_with_a_vip_keeps_its_lease(contract):
-    cluster = cloud_cluster("vmware", {**DEFAULT, "contract": contract})
-    cluster["network"] = {"nodes": ["203.0.113.0/24", "198.51.100.0/24"], "vip": "203.0.113.5", "interface": "eth0"}
-    links = list(link_settings(control_plane_config(cluster).configuration))
-    assert any(link.dhcp for link in links) and not any(link.addresses for link in links)
+@pytest.mark.parametrize("platform", ["aws", "azure", "gcp", "oracle"])
+def test_vip_is_rejected_where_arp_moves_no_address(platform, contract):
+    (error,) = blocking(make_plan(private_cluster(platform, contract, **VIP), patches=ROOT / "patches"))
+    assert error.startswith(f"network.vip: 10.0.1.5 cannot work on {platform}") and "load balancer" in error
+
+
+def test_missing_endpoint_is_not_answered_with_a_vip_that_cannot_work():
+    cluster = private_cluster("aws")
+    cluster["nodes"][0] |= {"count": 3, "address": "10.0.1.21"}
+    with pytest.raises(TopologyError, match="without a VIP; set this to a load balancer"):
+        load(cluster)
+
+
+@CONTRACTS
+@pytest.mark.parametrize("vip", ["10.0.1.5", "203.0.113.5"], ids=["alias IP", "floating IP"])
+def test_vip_on_hetzner_cloud_moves_through_its_api(contract, vip):
+    plan = make_plan(private_cluster("hcloud", contract, **VIP | {"vip": vip}), patches=ROOT / "patches")
+    assert blocking(plan) == [] and [*plan.secrets] == ["hcloudVipToken"] and first_config(plan).vips == (vip,)
+    node = plan.topology.nodes[0]
+    patches = [resolve_patch_secrets(patch, {"hcloudVipToken": 'a"token'}) for patch in plan.patches[node.name]]
+    text = build_shared_config(plan.topology, node, patches).text
+    assert 'apiToken: a"token' in text and "Layer2VIPConfig" not in text
+
+
+@pytest.mark.parametrize(
+    ("contract", "patch"),
+    [
+        ("v1.13", "machine: {network: {interfaces: [{interface: eth1, vip: {ip: 10.0.1.5, hcloud: { TOKEN }}}]}}"),
+        (DEFAULT["contract"], "{ apiVersion: v1alpha1, kind: HCloudVIPConfig, name: 10.0.1.5, link: eth1, TOKEN }"),
+    ],
+)
+def test_patch_can_have_its_own_token_for_the_vip(plan_with, contract, patch):
+    plan = plan_with(
+        private_cluster("hcloud", contract, **VIP), patch.replace("TOKEN", 'apiToken: {{ secret("own") | flow }}')
+    )
+    assert blocking(plan) == [] and [*plan.secrets] == ["own"]
+
+
+def test_public_address_is_rejected_only_behind_nat():
+    for platform, traits in TALOS_PLATFORMS.items():
+        if not traits.boots_iso:
+            errors = blocking(make_plan(cloud_cluster(platform), patches=ROOT / "patches"))
+            assert len(errors) == 2 * (platform in ("alibabacloud", "aws", "azure", "gcp", "oracle")), errors
+            assert all("address: " in error and "use the machine's private address" in error for error in errors)
+    assert blocking(make_plan(private_cluster("aws"), patches=ROOT / "patches")) == []
+
+
+@CONTRACTS
+def test_flannel_uses_the_node_network_unless_that_is_only_the_nodes_addresses(contract):
+    assert "- --iface-can-reach=10.0.1.0\n" in control_plane_config(private_cluster("hcloud", contract)).text
+    for cluster in (cloud_cluster(), private_cluster("hcloud", contract, cni="none")):
+        assert "--iface" not in first_config(make_plan(cluster, patches=ROOT / "patches")).text
+
+
+@CONTRACTS
+@pytest.mark.parametrize("argument", ["--iface=eth1", "--iface-can-reach=10.0.0.1"])
+def test_patch_that_selects_flannels_link_still_decides(plan_with, contract, argument):
+    patch = f"cluster: {{ network: {{ cni: {{ flannel: {{ extraArgs: [{argument}] }} }} }} }}"
+    if contract != "v1.13":
+        patch = f"{{ apiVersion: v1alpha1, kind: KubeFlannelCNIConfig, extraArgs: [{argument}] }}"
+    plan = plan_with(private_cluster("hcloud", contract), patch)
+    assert blocking(plan) == [] and re.findall(r"--iface\S+", first_config(plan).text)[-1] == argument
+
+
+@CONTRACTS
+def test_vmware_turns_off_the_offloads_that_corrupt_tunneled_packets(contract):
+    (document,) = control_plane_config(private_cluster("vmware", contract)).configuration.of_kind("EthernetConfig")
+    assert document.name == "eth0" and document.values["features"]["tx-checksum-ip-generic"] is False
 
 
 def test_new_node_changes_no_other_config_with_automatic_networks():

@@ -65,6 +65,7 @@ class Machine:
     """How long the booting stage lasts, which follows ``boot_seconds`` without an API."""
     version: str = VERSION
     schematic: str = ""
+    platform: str = "metal"
     images: set[str] = field(default_factory=set)
     lacks_images: tuple[str, ...] = ()
     """The services whose images it has not pulled by itself."""

@@ -28,7 +28,7 @@ def _services(machine, _):
 def _version(machine, _):
     return {
         "version": {"tag": machine.version, "os": "linux", "arch": "amd64"},
-        "platform": {"name": "metal", "mode": "metal"},
+        "platform": {"name": machine.platform, "mode": "metal" if machine.platform == "metal" else "cloud"},
         "features": None if machine.stage is Stage.MAINTENANCE else {"rbac": True},
     }
 

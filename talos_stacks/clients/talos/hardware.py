@@ -198,6 +198,13 @@ async def read_identity(client: Client) -> tuple[str, str]:
     return board.uuid, board.serial_number.strip()
 
 
+async def read_platform(client: Client) -> str:
+    """Return the Talos platform that the machine has booted. Raises TalosError."""
+    if platform := (await client.version()).platform:  # Before Talos 1.13, maintenance mode has only the metadata.
+        return platform
+    return (await _read_single(client, "runtime", "PlatformMetadatas", specs.PlatformMetadataSpec)).platform
+
+
 async def read_instance_id(client: Client) -> str:
     """Return the machine's ID in its cloud's metadata, or an empty string. Raises TalosError."""
     return (await _read_single(client, "runtime", "PlatformMetadatas", specs.PlatformMetadataSpec)).instance_id

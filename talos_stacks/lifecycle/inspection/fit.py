@@ -15,6 +15,7 @@ from talos_stacks.lifecycle.inspection.disks import (
 )
 from talos_stacks.lifecycle.inspection.fault import Fault, without_waived
 from talos_stacks.lifecycle.inspection.links import carrier_faults, port_faults
+from talos_stacks.lifecycle.inspection.talos_platform import platform_faults
 from talos_stacks.machineconfig.checks.waivers import NODE_FAULT
 from talos_stacks.machineconfig.disk_settings import install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
@@ -188,6 +189,7 @@ async def check_fit(
         if not hardware.system_disk:
             problem = "is missing, but the machine has booted an ISO or from the network, and has no system disk"
             faults.append(Fault(INSTALL_DISK, problem, "select the disk to erase, or boot the platform's disk image"))
+    faults += () if applied else await platform_faults(client, topology, node)
     is_explained = "no disks matched" in rejection and any(fault.subject == INSTALL_DISK for fault in faults)
     if rejection and not is_explained:
         hint = "correct the patch, or boot the machine with the Talos version of the stack"

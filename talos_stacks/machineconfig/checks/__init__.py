@@ -42,6 +42,7 @@ from talos_stacks.machineconfig.checks import (
     structure,
     takeover,
     talos_access,
+    talos_platform,
     talosctl,
     values,
 )
@@ -167,6 +168,8 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check(MANAGED_FIELD, managed_fields.check_managed_fields, ignores_placeholders=True),
     Check("missing-secret", secrets.check_kubernetes_secrets),
     Check("custom-links", network.check_custom_links),
+    Check("platform-vip", talos_platform.check_vip_can_move, scope="cluster"),
+    Check("address-behind-nat", talos_platform.check_address_is_on_link, scope="cluster"),
     Check("no-address", addresses.check_address_source),
     Check("no-address-guess", addresses.check_doubtful_address_source, warning=True),
     Check("release-defect", boot_image.check_release_defects, scope="cluster"),

@@ -162,12 +162,12 @@ def _network(facts: NodeFacts) -> Iterator[Setting]:
     if facts.link is None:
         return
     patch = "all/21-links" if facts.has_link_documents else "all/20-network"
-    if facts.leases:
+    if facts.leases and facts.configures_link:
         forms = _by_contract(facts, _field(_INTERFACES, [{"dhcp": True}]), _document("DHCPv4Config", {}))
         yield _setting(
             "platform.dhcp", "all/22-addresses" if facts.has_link_documents else patch, *forms, is_implied=True
         )
-    else:
+    elif not facts.leases:
         for address in facts.addresses:
             links = _on_any_link(facts, {"addresses": [address]}, {"addresses": [{"address": address}]})
             yield _setting("address", patch, *links, is_implied=True)
@@ -177,13 +177,14 @@ def _network(facts: NodeFacts) -> Iterator[Setting]:
             # A cloud stack always names its gateway, but an imported node may get the route from DHCP.
             yield _setting(key, patch, *_on_any_link(facts, route, route), is_implied=True)
     for vip in facts.vips:
-        document, shared = _document(f"Layer2VIPConfig/{vip}", {}), {"vip": {"ip": vip}}
+        document, shared = _document(f"{facts.vip_kind}/{vip}", {}), {"vip": {"ip": vip}}
         fields = (_field(_INTERFACES, [shared]), _field(_INTERFACES, [{"vlans": [shared]}]))
         if vip in facts.vip_documents:
             yield _setting("network.vip", "all/22-addresses", document, *fields)
         else:
             yield _setting("network.vip", patch, *fields, document)
-    yield from _named_link(facts, patch)
+    if facts.configures_link:
+        yield from _named_link(facts, patch)
 
 
 def _named_link(facts: NodeFacts, patch: str) -> Iterator[Setting]:

@@ -15,9 +15,14 @@ from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import ConfigError
 from talos_stacks.machinery.yaml.load import ScalarNode, scalar_value
 from talos_stacks.topology.links import DEFAULT_MTU, MAX_LINK_NAME_LENGTH
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 _PHYSICAL_LINK_KINDS = ("LinkConfig", "DHCPv4Config", "DHCPv6Config")
-_LINK_NAME_KEYS = {**dict.fromkeys(_PHYSICAL_LINK_KINDS, "name"), "VLANConfig": "parent", "Layer2VIPConfig": "link"}
+_LINK_NAME_KEYS = {
+    **dict.fromkeys(_PHYSICAL_LINK_KINDS, "name"),
+    "VLANConfig": "parent",
+    **dict.fromkeys(VIP_DOCUMENTS, "link"),
+}
 """The key with which a document refers to a link that it does not create."""
 _MAC_KEYS = (("hardwareAddr",), ("permanentAddr",))
 _LOGICAL_LINK_KINDS = (

@@ -19,6 +19,7 @@ from talos_stacks.machineconfig.version_changes.table import NO_SEARCH_DOMAINS
 from talos_stacks.machinery.releases.talos_features import applies_dhcp_search_domains, keeps_empty_search_domains
 from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.machinery.yaml.load import SequenceNode
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 
 def check_node_addresses(node_patches: NodePatches) -> Iterator[Finding]:
@@ -121,7 +122,7 @@ def _vips(node_patches: NodePatches) -> Iterator[tuple[PatchPart, Entry, str]]:
             if vip is not None and not vip.is_empty and vip.get(PATCH) is None:
                 link = "" if name is None else name.text if device is entry else f"{name.text}.{vlan_id_of(device)}"
                 yield part, vip.get("ip") or vip, link
-    for part in node_patches.of_kind("Layer2VIPConfig", "HCloudVIPConfig"):
+    for part in node_patches.of_kind(*VIP_DOCUMENTS):
         address, link_entry = part.document.root.get("name"), part.document.root.get("link")
         if address is not None:
             yield part, address, f"{link_entry.text if link_entry else 'a link'} in {part.document.kind}"

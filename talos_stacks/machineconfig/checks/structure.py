@@ -35,6 +35,7 @@ from talos_stacks.machinery.structure import (
 )
 from talos_stacks.machinery.yaml.load import PLAIN, MappingNode, Node, ScalarNode, SequenceNode
 from talos_stacks.topology.hints import SCHEMATIC_HINT
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 _DIRECTIVE = re.compile(r"[\\$]*\$patch", re.IGNORECASE)
 """Matches $patch, also as it is escaped for tools that substitute variables, such as talhelper."""
@@ -47,7 +48,6 @@ _OTHER_FILE_HINTS: Mapping[Path, str] = {
 """The top-level keys of files that are not plain patches."""
 _KIND_SUFFIX = "Config"
 _LINK_KINDS = ("BridgeConfig", "DummyLinkConfig", "WireguardConfig", "DHCPv4Config", "DHCPv6Config")
-_VIP_KINDS = ("Layer2VIPConfig", "HCloudVIPConfig")
 
 
 def check_template_suffix(node_patches: NodePatches) -> Iterator[Finding]:
@@ -236,7 +236,7 @@ def _equivalent_fields(part: PatchPart) -> tuple[str, ...]:
     kind = part.document.kind
     by_key = [v1alpha1_field_of(kind, tuple(map(str, key.path))) for key in part.document.root.keys]
     replaced = [field for other, field in CONFLICTING_FIELDS if other == kind] or fields_replaced_by(kind)
-    replaced += [INTERFACES] if kind in (*_LINK_KINDS, *_VIP_KINDS) else []
+    replaced += [INTERFACES] if kind in (*_LINK_KINDS, *VIP_DOCUMENTS) else []
     fields = [field for field in by_key if field] or replaced
     return tuple(dict.fromkeys(map(format_path, fields)))
 

@@ -25,6 +25,7 @@ from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
 from talos_stacks.machinery.yaml.booleans import parse_boolean
 from talos_stacks.topology.links import vlan_name
+from talos_stacks.topology.talos_platforms import LAYER_2, VIP_KINDS
 
 ALIAS_KIND = "LinkAliasConfig"
 DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0")
@@ -204,7 +205,16 @@ def _settings(link: Mapping[str, Any], kind: str, name: str) -> Iterator[Put]:
                 # The documents send the MAC address as a client identifier by default, and the field sends none.
                 yield Put(f"DHCPv{version}Config", (), {"clientIdentifier": "none", **metric}, name)
     if link.get("vip"):
-        yield Put("Layer2VIPConfig", ("link",), name, _as_text(_as_map(link["vip"], "ip").get("ip")))
+        yield from _vip(link["vip"], name)
+
+
+def _vip(value: Any, link: str) -> Iterator[Put]:
+    kind = next((kind for kind in VIP_KINDS if kind.field and get(value, kind.field)), LAYER_2)
+    vip = _as_map(value, f"ip {kind.field}")
+    address = _as_text(vip.get("ip"))
+    yield Put(kind.document, ("link",), link, address)
+    for key, item in _as_map(vip.get(kind.field), "apiToken").items():
+        yield Put(kind.document, (key,), item, address)
 
 
 def _route(value: Any) -> dict[str, Any]:

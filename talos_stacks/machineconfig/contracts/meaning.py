@@ -28,6 +28,7 @@ from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS
 from talos_stacks.machinery.releases.talos_features import uses_documents, uses_etcd_documents, uses_hostname_document
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 BEHAVIOR = "behavior"
 """The title of what follows from a config's format or order, rather than from one of its values."""
@@ -168,7 +169,7 @@ def meaning(documents: Documents, contract: Contract = NEWEST_TALOS) -> Meaning:
 
 
 def _is_link_or_dhcp(title: str) -> bool:
-    return kind_of(title) not in (conversion.ALIAS_KIND, "Layer2VIPConfig")
+    return kind_of(title) not in (conversion.ALIAS_KIND, *VIP_DOCUMENTS)
 
 
 def _is_control_plane(documents: Documents) -> bool:

@@ -27,17 +27,18 @@ _EXPOSED_MODULES = (
 )
 """The modules whose classes expose their stack file keys, ``METHODS`` and ``_VARIABLES``."""
 _VARIABLES = """address address_with_prefix addressed_link addresses addressing api_server_arguments
-    api_server_cert_sans authentication bond_options bootstrap cert_sans check contract control_planes controlplanes
-    disk disk_keys documents door encrypted_volumes encryption_in_steps endpoint entrances environment ephemeral
-    etcd_in_documents every_address family gateway gateways gitops_namespace given gives_ipv6 has_known_contents
-    has_security_groups has_tpm held host hostname_is_a_document identity in_documents ingress install_expression
-    installer interfaces is_controlplane is_over_ssh is_port kind known_role known_roles kubeadm kubelet_subnets
-    label_annotations labels later leases left link link_name losses machine_type major majority makes_a_network many
-    members minor mode mount_point move name network networks no_proxy node node_subnets nodes now openings order
-    other_disks other_interfaces other_links patch plain port ports protocol reference region registered_taints
-    registries_with_paths retiring rules secrets selected_disk shares_images site sites size stands_on storage_losses
-    subnets survives system_disk system_disk_size taints talos_access_groups talosconfig_endpoints talosconfig_nodes
-    topology total tpm_setting unit url values vip vip_documents vips volume volumes waived warnings workers zone"""
+    api_server_cert_sans authentication bond_options bootstrap broken_offloads cert_sans check configures_link contract
+    control_planes controlplanes disk disk_keys documents door encrypted_volumes encryption_in_steps endpoint entrances
+    environment ephemeral etcd_in_documents every_address family flannel_arguments gateway gateways gitops_namespace
+    given gives_ipv6 has_known_contents has_security_groups has_tpm held host hostname_is_a_document identity
+    in_documents ingress install_expression installer interfaces is_controlplane is_over_ssh is_port kind known_role
+    known_roles kubeadm kubelet_subnets label_annotations labels later leases left link link_name losses machine_type
+    major majority makes_a_network many members minor mode mount_point move name network networks no_proxy node
+    node_subnets nodes now openings order other_disks other_interfaces other_links patch plain port ports protocol
+    reference region registered_taints registries_with_paths retiring rules secrets selected_disk shares_images site
+    sites size stands_on storage_losses subnets survives system_disk system_disk_size taints talos_access_groups
+    talosconfig_endpoints talosconfig_nodes topology total tpm_setting unit url values vip vip_documents vip_kind vips
+    volume volumes waived warnings workers zone"""
 """The properties and dataclass fields that templates may read. A name that is added here can never be removed."""
 ATTRIBUTES = {
     "door": "port_forward_mode",

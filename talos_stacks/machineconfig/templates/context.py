@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from ipaddress import IPv4Address, IPv6Address
+from itertools import islice
 from typing import Any
 
 from talos_stacks.machineconfig.cilium import CiliumSettings
@@ -19,6 +20,7 @@ from talos_stacks.topology import Disk, Link, LocalVolume, Node, Site, SizedDisk
 from talos_stacks.topology.disks import SlottedDisk
 from talos_stacks.topology.links import vlan_name
 from talos_stacks.topology.network import is_on_link
+from talos_stacks.topology.talos_platforms import LAYER_2
 
 _DEFAULT_DESTINATION = {4: "0.0.0.0/0", 6: "::/0"}
 
@@ -72,6 +74,35 @@ class NodeFacts:
         """
         name = None if self.node.custom_links else self.link_name
         return self.topology.link_of(self.node) or (Link(name=name) if name else None)
+
+    @property
+    def configures_link(self) -> bool:
+        """Whether the built-in patches configure ``link``. A document would stop DHCP on a platform's other links.
+
+        Only a document can keep the DHCP requests of a raised contract without a client identifier.
+        """
+        is_left_to_platform = self.has_link_documents and self.topology.platform.traits.sets_network
+        keeps_requests = "dhcp-client-id" in self.topology.versions.without_defaults
+        return self.link is not None and (keeps_requests or not is_left_to_platform)
+
+    @property
+    def broken_offloads(self) -> tuple[str, ...]:
+        """The features to turn off on the network card of the node's platform. Empty with ``customLinks``."""
+        return () if self.node.custom_links else self.topology.platform.traits.broken_offloads
+
+    @property
+    def flannel_arguments(self) -> tuple[str, ...]:
+        """The flag that puts Flannel on the node network, where the platform decides which link has the default route.
+
+        No node has a network's own address, so the route to it never leads to the loopback link. With this flag,
+        Flannel looks for no IPv6 address (LookupExtIface in its pkg/ipmatch).
+        """
+        topology, network = self.topology, self.topology.network
+        is_own = topology.platform.traits.sets_network and not any(node.custom_links for node in topology.controlplanes)
+        if not is_own or network.cni != "flannel" or any(subnet.version == 6 for subnet in network.pod_subnets):
+            return ()
+        shared = (subnet for subnet in network.nodes if subnet.version == 4 and subnet.num_addresses > 2)
+        return tuple(f"--iface-can-reach={subnet.network_address}" for subnet in islice(shared, 1))
 
     @property
     def link_name(self) -> str | None:
@@ -161,6 +192,11 @@ class NodeFacts:
     def vip(self) -> IPv4Address | IPv6Address | None:
         """The first VIP that this node can hold."""
         return self.topology.network.vip if self.vips else None
+
+    @property
+    def vip_kind(self) -> str:
+        """The kind of the documents for ``vip_documents``."""
+        return (self.topology.platform.traits.vip or LAYER_2).document
 
     @property
     def vip_documents(self) -> tuple[IPv4Address | IPv6Address, ...]:

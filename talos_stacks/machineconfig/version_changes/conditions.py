@@ -16,7 +16,7 @@ from talos_stacks.core import limits
 from talos_stacks.machineconfig.containerd import ignored_server_settings
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet
-from talos_stacks.machineconfig.link_settings import LINK_KINDS, link_settings
+from talos_stacks.machineconfig.link_settings import STOPS_DEFAULT_DHCP, link_settings
 from talos_stacks.machinery import Configuration
 from talos_stacks.machinery.contract import DEFAULT_RELEASE
 from talos_stacks.machinery.documents import V1ALPHA1_KIND, Document
@@ -35,7 +35,6 @@ DEFAULT_TIME_SERVER = "time.cloudflare.com"
 NRI_FOLDERS = ("/var/run/nri", "/run/nri")
 NRI_PLUGIN = "io.containerd.nri.v1.nri"
 _ETCD_CLIENT_PORT, _ETCD_HTTP_PORT = 2379, 2383
-_KEEP_DEFAULT_DHCP = ("LinkAliasConfig", "Layer2VIPConfig")
 _KUBELET_CONFIG = ("machine", "kubelet", "extraConfig")
 _MAIN = (V1ALPHA1_KIND, "")
 
@@ -139,7 +138,7 @@ def uses_dhcp(final: FinalConfig) -> bool:
     if any(link.dhcp for link in links):
         return True
     kinds = {document.kind for document in final.configuration.documents}
-    if kinds.intersection(LINK_KINDS).difference(_KEEP_DEFAULT_DHCP):
+    if kinds.intersection(STOPS_DEFAULT_DHCP):
         return False
     return all(own.ip != final.node.address for link in links for own in link.addresses)
 

@@ -286,5 +286,5 @@ def _convert_metrics_urls(arguments: tuple[Argument, ...], out: ConversionBuilde
         return
     urls = dict.fromkeys(MACHINE_ADDRESS.sub("{}", url) for url in last.value.split(","))
     template = " ~ node.address ~ ".join(map(literal, ",".join(urls).split("{}")))
-    path, urls = ("cluster", "etcd", "extraArgs", METRICS_FLAG), Expression(f"({template})")
-    out.copy(last.location, last.value, CONTROL_PLANES, path, urls, remark="with each node's own address")
+    path, listen = ("cluster", "etcd", "extraArgs", METRICS_FLAG), Expression(f"({template})")
+    out.copy(last.location, last.value, CONTROL_PLANES, path, listen, remark="with each node's own address")

@@ -61,4 +61,5 @@ async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) ->
         running_tag=version,
         running_schematic=schematic_id,
         architecture=running.arch,
+        talos_platform=running.platform,
     )

@@ -120,6 +120,8 @@ class Machine:
     """The files that the import built the config from."""
     architecture: str = ""
     """The CPU architecture that the node reports or the project states. Empty if it is not known."""
+    talos_platform: str = ""
+    """The Talos platform that the node reports. Empty if it was not queried."""
 
     @property
     def name(self) -> str:

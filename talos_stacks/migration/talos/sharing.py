@@ -31,6 +31,7 @@ from talos_stacks.migration.talos.units import (
 from talos_stacks.migration.yaml_writer import Expression
 from talos_stacks.topology import Topology
 from talos_stacks.topology.role import worker_may_set
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 _INSTALL_FIELDS = tuple(("machine", "install", name) for name in ("disk", "diskSelector", "image"))
 _INSTALL_KEYS = ("match", "image")
@@ -119,7 +120,7 @@ def _is_for_control_planes(setting: PatchSetting, machine: Machine, *, is_remova
     return (
         any(setting.overlaps(PatchSetting(MAIN, path, None)) for path in _CONTROL_PLANE_FIELDS)
         or (setting.title == MAIN and is_machine_secret(setting.path))
-        or setting.title.startswith("Layer2VIPConfig/")
+        or kind_of(setting.title) in VIP_DOCUMENTS
         or bool(_CONTROL_PLANE_KIND.match(kind_of(setting.title)))
         or _level_in_project(setting, machine) in ("role", "node")
     )

@@ -27,6 +27,7 @@ from talos_stacks.topology import Disk
 from talos_stacks.topology.addresses import overlap, unroutable_range
 from talos_stacks.topology.network import DEFAULT_SUBNETS
 from talos_stacks.topology.platforms import PLATFORMS
+from talos_stacks.topology.talos_platforms import METAL, TALOS_PLATFORMS
 from talos_stacks.topology.topology import DEFAULT_IMAGE
 
 UNKNOWN_DISK = Blank(
@@ -191,10 +192,13 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
     talos, kubernetes = min(machine.talos for machine in machines if machine.talos), first.kubernetes
     assert kubernetes  # noqa: S101 - checked by check_machines
     contract = _closest_contract(first, talos, kubernetes, bundle)
-    platform = dict(first.virtual.platform) if first.virtual else {"kind": "bare-metal"}
-    images = derive_images(machines, talos, PLATFORMS[platform["kind"]].settings.image_platform, known)
+    platform = dict(first.virtual.platform) if first.virtual else {"kind": "bare-metal", **_talos_platform(machines)}
+    image_platform = platform.get("talosPlatform") or PLATFORMS[platform["kind"]].settings.image_platform
+    images = derive_images(machines, talos, image_platform, known)
     cluster = first.configuration.find("cluster") or {}
     network = {**(first.virtual.network if first.virtual else {}), **network_of(machines, cluster, contract)}
+    if "talosPlatform" in platform:  # The platform gives a new node its routes, and the others keep their patches.
+        network.pop("gateway", None)
     versions: dict[str, Any] = {"talos": str(talos), "kubernetes": str(kubernetes), "contract": str(contract)}
     if any(machine.talos and machine.talos.contract == NEXT_TALOS for machine in machines):
         versions["allowUntested"] = True
@@ -211,6 +215,12 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
         **_roles(machines),
         "nodes": [_node(machine, images.names[machine.name], network) for machine in machines],
     }
+
+
+def _talos_platform(machines: Sequence[Machine]) -> dict[str, str]:
+    """Return the key for the platform that all nodes report, unless that is the default."""
+    name, *others = {machine.talos_platform for machine in machines}
+    return {"talosPlatform": name} if not others and name in TALOS_PLATFORMS and name != METAL else {}
 
 
 def check_machines(machines: Sequence[Machine]) -> None:

@@ -18,6 +18,7 @@ from talos_stacks.machinery.releases.compatibility import NEXT_TALOS, OLDEST_TAL
 from talos_stacks.machinery.releases.versions import ImageRef
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
+from talos_stacks.topology.talos_platforms import TALOS_PLATFORMS
 
 OFFICIAL_EXTENSIONS = frozenset(
     f"siderolabs/{name}"
@@ -39,10 +40,7 @@ _SCHEMA: Mapping[str, Any] = {
 """All schematic keys and their types, in canonical order."""
 
 _SECTOR = 512
-PLATFORMS = frozenset(
-    {"akamai", "aws", "azure", "cloudstack", "digital-ocean", "equinixMetal", "exoscale", "gcp", "hcloud", "metal"}
-    | {"nocloud", "opennebula", "openstack", "oracle", "scaleway", "upcloud", "vmware", "vultr"}
-)
+PLATFORMS = frozenset({*TALOS_PLATFORMS, "equinixMetal"})
 NAME = re.compile(
     r"(?P<platform>[a-zA-Z-]+?)-(?P<arch>amd64|arm64)(?P<secureboot>-secureboot)?\.(?P<format>[a-z0-9.]+)"
 )

@@ -39,6 +39,7 @@ from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
 from talos_stacks.topology.stackfile.layers import has_extends
 from talos_stacks.topology.stackfile.syntax import is_encrypted, short_key
+from talos_stacks.topology.talos_platforms import TALOS_PLATFORMS
 lazy from talos_stacks.simulator.lab.secret_formats import formatted_secrets
 
 _SECRET_FORMATS = {
@@ -257,6 +258,8 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     names |= dict.fromkeys(stack.passphrases, "{value}")
     if not stack.cluster:
         return names
+    traits = TALOS_PLATFORMS.get(str(stack.location.get("talosPlatform")))
+    of_vip = {traits.vip.secret: "{value}"} if stack.vips and traits and traits.vip and traits.vip.secret else {}
     templates = (template.read_text(encoding="utf-8") for template in Sources(root / "patches").templates)
     for text in (*templates, *strings_in(stack.cluster)):  # chart values use secret() too
         for name in _SECRET_CALL.findall(text):
@@ -264,7 +267,7 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     if names.keys() - {*platform_secrets, *stack.passphrases, *_SECRET_FORMATS}:
         for name, value in formatted_secrets(stack.cluster, root / "patches", stack=stack.name).items():
             names[name] = _SECRET_FORMATS.get(name) or value.replace("{", "{{").replace("}", "}}")
-    return names
+    return of_vip | names
 
 
 def add_machines(stack: StackFile, run: Run) -> list[str]:

@@ -10,6 +10,7 @@ from string import ascii_lowercase
 from typing import Any
 
 from talos_stacks.machinery.cel.evaluate import evaluate
+from talos_stacks.topology.talos_platforms import TALOS_PLATFORMS
 
 MIB, GIB, TIB = 1024**2, 1024**3, 1024**4
 ETHERNET = 1
@@ -20,7 +21,6 @@ _DISK_TYPES: dict[str, dict[str, object]] = {
     "cd": {"cdrom": True},
 }
 
-PLATFORMS = ("metal", "nocloud", "openstack", "scaleway")
 INSTALL_DISK, DATA_DISKS, PORTS = ANY_DEVICE = ("install-disk", "data-disks", "ports")
 
 
@@ -142,6 +142,7 @@ class Hardware:
         tpm: Whether the machine lists a TPM 2.0 device. Nothing is sealed with it.
         boot_media: Whether the machine can boot Talos from an ISO or the network when its disk is empty. On any
             platform but ``metal``, the disk comes from an image: Talos is preinstalled, and nothing boots after a wipe.
+        from_iso: Whether the machine has booted the ISO of such a platform instead.
         dhcp: Whether the machine gets its address in maintenance mode without an ``ip=`` kernel argument.
     """
 
@@ -160,6 +161,7 @@ class Hardware:
     memory: int = 4096
     architecture: str = "amd64"
     boot_media: bool = True
+    from_iso: bool = False
     dhcp: bool = True
     uefi: bool = False
     secure_boot: bool = False
@@ -173,9 +175,9 @@ class Hardware:
         values = {**_checked_attributes(raw, Hardware)}
         if missing := [key for key in ("uuid", "name", "address") if not raw.get(key)]:
             raise HardwareError(f"hardware: missing required key {', '.join(missing)}")
-        if values.get("platform", "metal") not in PLATFORMS:
+        if values.get("platform", "metal") not in TALOS_PLATFORMS:
             raise HardwareError(
-                f"platform {values['platform']!r} is not simulated; valid platforms: {', '.join(PLATFORMS)}"
+                f"platform {values['platform']!r} is not simulated; valid platforms: {', '.join(TALOS_PLATFORMS)}"
             )
         try:
             ipaddress.ip_address(str(values["address"]))
@@ -185,7 +187,7 @@ class Hardware:
         undescribed = (kind for kind in ANY_DEVICE if not (ports if kind == PORTS else disks))
         values["assumes"] = tuple(values.get("assumes", undescribed))
         values["disks"] = tuple(map(read_disk, disks or [{}]))
-        values.setdefault("boot_media", values.get("platform", "metal") == "metal")
+        values.setdefault("boot_media", values.get("platform", "metal") == "metal" or values.get("from_iso", False))
         hardware = cls(**values, ports=())
         for port in ports or [{}]:
             added = port if isinstance(port, Port) else replace(hardware.next_port, **_checked_attributes(port, Port))
@@ -210,7 +212,7 @@ class Hardware:
     @property
     def preinstalled(self) -> bool:
         """Whether the disk comes with Talos installed."""
-        return self.platform != "metal"
+        return not (self.from_iso or TALOS_PLATFORMS[self.platform].boots_iso)
 
     @property
     def default_hostname(self) -> str:

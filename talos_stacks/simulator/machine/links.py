@@ -13,6 +13,7 @@ from talos_stacks.clients.talos.gen.resources_pb2 import LinkStatusSpec
 from talos_stacks.machinery.checks.problems import is_address, is_prefix
 from talos_stacks.simulator.machine.documents import Document, bare_address, section
 from talos_stacks.simulator.machine.hardware import ETHERNET, Port
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 _LOOPBACK = "lo"
 _KINDS = {
@@ -117,7 +118,7 @@ def select_addresses(candidates: Collection[str], subnets: Iterable[str]) -> lis
 
 
 def vips(documents: Sequence[Document]) -> tuple[str, ...]:
-    current = (document.get("name") for document in documents if document.get("kind") == "Layer2VIPConfig")
+    current = (document.get("name") for document in documents if document.get("kind") in VIP_DOCUMENTS)
     return tuple(str(ip) for ip in (*(link.vip for link in declared(documents)), *current) if ip)
 
 

@@ -1,9 +1,9 @@
 """The supported platforms. To add one, create a package here and list it in ``PLATFORMS``."""
 
-from talos_stacks.topology.images import METAL
 from talos_stacks.topology.platforms import bare_metal, openstack, proxmox, scaleway
 from talos_stacks.topology.platforms.bare_metal.settings import bmc_of
 from talos_stacks.topology.platforms.base import PlatformKind
+from talos_stacks.topology.talos_platforms import METAL
 from talos_stacks.topology.topology import Topology
 
 PLATFORMS: dict[str, PlatformKind] = {

@@ -10,6 +10,7 @@ from talos_stacks.topology.addresses import overlap, unroutable_range
 from talos_stacks.topology.links import Addressed, OtherLink
 from talos_stacks.topology.network import DEFAULT_SUBNETS, is_on_link
 from talos_stacks.topology.node import Node
+from talos_stacks.topology.talos_platforms import LAYER_2
 from talos_stacks.topology.topology import Topology
 from talos_stacks.topology.types import AnyNetwork
 
@@ -25,7 +26,9 @@ def check_endpoint_present(topology: Topology) -> Iterator[Finding]:
     has_address = topology.endpoint_given or topology.network.vip or topology.api_server.load_balancers
     if not has_address and len(topology.controlplanes) > 1:
         message = f"is required for {len(topology.controlplanes)} control plane nodes without a VIP"
-        hint = "set network.vip, or set this to a load balancer URL such as https://k8s.example.net:6443"
+        hint = "set this to a load balancer URL such as https://k8s.example.net:6443"
+        if topology.platform.traits.vip:
+            hint = f"set network.vip, or {hint}"
         yield Finding.at(("endpoint",), NOTHING, message, hint)
 
 
@@ -93,7 +96,7 @@ def check_gateway_network(topology: Topology) -> Iterator[Finding]:
 
 def check_vip_network(topology: Topology) -> Iterator[Finding]:
     """Require the VIP and all control plane nodes to share a subnet, because a layer-2 VIP cannot cross a router."""
-    for vip in topology.network.vips:
+    for vip in topology.network.vips if topology.platform.traits.vip is LAYER_2 else ():
         vip_subnet = topology.subnet_of(vip)
         if vip_subnet is None:
             message = f"is outside the node network {_alternatives(topology.network.nodes)}"

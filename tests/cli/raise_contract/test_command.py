@@ -45,6 +45,16 @@ def test_stack_file_keeps_its_comments_and_layout(tmp_path: Path, raise_: Raise,
     assert configs_of(tmp_path)["w1"].find("machine", "install", "grubUseUKICmdline") is False
 
 
+@pytest.mark.parametrize("platform", ["hcloud", "vmware"])
+def test_stack_on_a_talos_platform_keeps_its_vip_and_flannels_link(tmp_path, raise_, platform):
+    text = stack_text("v1.13").replace("bare-metal", f"bare-metal, talosPlatform: {platform}")
+    make_project(tmp_path, {"main": text.replace(" gateway: 10.0.0.1,", "")}, {})
+    code, output = raise_(*UNAVOIDABLE)
+    assert code == 0, output
+    final = configs_of(tmp_path)["cp1"]
+    assert final.configuration.vips == ("10.0.0.5",) and "--iface-can-reach=10.0.0.0" in final.text
+
+
 def test_dry_run_shows_the_diff_and_writes_nothing(tmp_path: Path, raise_: Raise) -> None:
     before = read_files(make_project(tmp_path, {"main": stack_text("v1.13")}, {"all/70-pods.yaml": KUBELET}))
     code, output = raise_("--dry-run", *UNAVOIDABLE)

@@ -1,8 +1,10 @@
 """Images that a patch pins, as in the imports of earlier releases, and installers from other registries."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
+from talos_stacks.components.changes.change import Observations
 from talos_stacks.components.changes.kubernetes_version import (
     check_own_installers,
     check_pinned_installers,
@@ -102,7 +104,15 @@ def test_talos_platform_of_deployed_nodes_cannot_change(old: str, new: str) -> N
     assert error.startswith(f"platform.talosPlatform: {new} differs from {old}, the platform of the installer on ")
 
 
-def test_wrong_talos_platform_is_repaired_as_the_hint_says() -> None:
+@pytest.mark.parametrize("running", ["hcloud", "aws"])
+def test_talos_platform_changes_only_to_what_the_nodes_report(running: str) -> None:
+    change = change_of(on("hcloud"))
+    observed = Observations(talos_platforms=dict.fromkeys(change.state.nodes, running))
+    hints = [error.rpartition("; ")[2] for error in errors(replace(change, observed=observed))]
+    assert hints == ([] if running == "hcloud" else ["set it to aws"])
+
+
+def test_wrong_talos_platform_is_repaired_with_the_installers_name() -> None:
     repair = combined(on("hcloud"), image(installerName="hcloud-installer"))
     assert errors(change_of(repair)) == []
     assert errors(change_of(combined(on("hcloud"), image()), deployed=lab_plan(repair))) == []

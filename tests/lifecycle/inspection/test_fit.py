@@ -36,11 +36,11 @@ def partitions(formats, size=0):
 
 @pytest.fixture
 def errors(monkeypatch):
-    async def check(contents, *documents, system_disk="", waivers=(), main=MAIN, cluster=None, **options):
+    async def check(contents, *documents, system_disk="", waivers=(), main=MAIN, cluster=None, client=None, **options):
         monkeypatch.setattr(fit, "read_hardware", AsyncMock(return_value=hardware(system_disk, contents)))
         topology = load((cluster or small_cluster("bare-metal")) | {"waivers": [*waivers]})
         text = "\n---\n".join((main, *documents))
-        result = await fit.check_fit(AsyncMock(), topology, topology.nodes[1], text, **options)
+        result = await fit.check_fit(client or AsyncMock(), topology, topology.nodes[1], text, **options)
         return "\n".join(problems(result.errors))
 
     return check
@@ -62,6 +62,15 @@ async def test_node_without_install_disk_must_run_from_a_disk(errors):
     options = {"cluster": cloud_cluster(), "main": MAIN.replace("vda", "sdz")}
     assert await errors([], system_disk="/dev/vda", **options) == ""
     assert "has booted an ISO" in await errors([], **options)
+
+
+@pytest.mark.parametrize(("reported", "in_metadata"), [("nocloud", ""), ("", "nocloud")])
+async def test_new_machine_must_run_the_platform_of_its_installer(errors, monkeypatch, reported, in_metadata):
+    metadata = AsyncMock(return_value={"platformmetadata": specs.PlatformMetadataSpec(platform=in_metadata)})
+    monkeypatch.setattr("talos_stacks.clients.talos.hardware.read_specs", metadata)
+    client = AsyncMock(**{"version.return_value.platform": reported})
+    assert "runs the platform nocloud, and may have no network after metal-installer" in await errors([], client=client)
+    assert await errors([], system_disk="/dev/vda", cluster=cloud_cluster("nocloud"), client=client) == ""
 
 
 @pytest.mark.parametrize("node", [None, "small-controlplane", "small-worker"])

@@ -9,9 +9,9 @@ from typing import Any
 from talos_stacks.findings import NOTHING, Finding, Path, did_you_mean, join_names
 from talos_stacks.machinery.releases.talos_features import uses_documents
 from talos_stacks.topology.disks import Disk, Volume, is_same_disk
-from talos_stacks.topology.images import METAL, USUAL_FORMATS
 from talos_stacks.topology.node import Node
 from talos_stacks.topology.platforms.bare_metal.settings import EXAMPLE_DISK, BareMetalNode, BareMetalSettings, bmc_of
+from talos_stacks.topology.talos_platforms import METAL
 from talos_stacks.topology.topology import Topology
 
 # Stands in if no node has a valid address, which has its own error.
@@ -42,7 +42,7 @@ def _host_networks(nodes: object) -> list[str]:
 
 def check_install_disks(topology: Topology) -> Iterator[Finding]:
     """Require an install disk on the platforms whose machines boot an ISO."""
-    if USUAL_FORMATS[topology.platform.talos_platform] != "iso":
+    if not topology.platform.traits.boots_iso:
         return
     for index, node in enumerate(topology.nodes):
         if node.selected_disk is None:

@@ -10,10 +10,10 @@ from pydantic import Field, ValidationInfo, field_validator, model_validator
 from talos_stacks.core.secrets.formats import CERTIFICATE
 from talos_stacks.findings import did_you_mean
 from talos_stacks.topology.disks import Disk, DiskValue, LocalVolume, Volume, VolumeName
-from talos_stacks.topology.images import METAL, TalosPlatform
 from talos_stacks.topology.links import Link
 from talos_stacks.topology.model import Exclusive, Model, reject, skip
 from talos_stacks.topology.node import Node, Platform
+from talos_stacks.topology.talos_platforms import METAL, TALOS_PLATFORMS, PlatformTraits, TalosPlatform
 from talos_stacks.topology.types import Flag, Interface, Name, matching, parse_https, parse_url, secret_name, typed
 
 _SYSTEM = r"/redfish/v1/Systems/[^/]+"
@@ -177,9 +177,15 @@ class BareMetalSettings(Platform):
 
     @property
     @override
+    def traits(self) -> PlatformTraits:
+        """Those of ``talosPlatform``."""
+        return TALOS_PLATFORMS[self.talos_platform]
+
+    @property
+    @override
     def leases(self) -> bool:
         """Whether the platform gives the nodes their addresses, so that no config may make them static."""
-        return self.talos_platform != METAL
+        return self.traits.sets_network
 
     @property
     @override

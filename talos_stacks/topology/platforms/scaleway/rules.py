@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv4Network
 
 from talos_stacks.findings import NOTHING, Finding, Path, format_path, join_names
+from talos_stacks.topology.addresses import PRIVATE_RANGES
 from talos_stacks.topology.platforms.base import missing_ids, not_importable
 from talos_stacks.topology.platforms.scaleway.settings import (
     ScalewayNode,
@@ -18,8 +19,6 @@ _RESERVED_PER_END = 2
 """The number of addresses that Scaleway reserves at each end of a private network."""
 MAX_VOLUMES = 15
 """The number of volumes that an Instance takes besides its root volume, according to the Block Storage FAQ."""
-_PRIVATE_RANGES = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10")))
-"""The ranges of RFC 1918 and RFC 6598. ``is_private`` would also match the addresses of examples and of the lab."""
 _ZONES_WITHOUT_GATEWAY = {"fr-par-3": "fr-par-1 or fr-par-2"}
 """The zones that ``Zones`` in scaleway-sdk-go's api/vpcgw/v2 leaves out, each with the others of its region."""
 
@@ -158,7 +157,7 @@ def check_public_sources(topology: Topology) -> Iterator[Finding]:
     if not (_settings(topology).port_forward_mode and topology.firewall):
         return
     sources = [source for source in topology.firewall.talos_api if isinstance(source, IPv4Network)]
-    if all(any(map(source.subnet_of, _PRIVATE_RANGES)) for source in sources):
+    if all(any(map(source.subnet_of, PRIVATE_RANGES)) for source in sources):
         message = "has no public IPv4 address, so no node answers on its port forward"
         hint = "add the address that this computer has on the Internet, as ADDRESS/32"
         yield Finding.at(("firewall", "talosApi"), NOTHING, message, hint)
