@@ -34,7 +34,7 @@ def deploy(**changes: Any) -> tuple[Mocks, dict[str, Any]]:
 
 def test_oidc_alone_adds_no_resource_and_no_output() -> None:
     monitor, public = deploy(apiServer__oidc=OIDC)
-    assert RESOURCE not in monitor.registered and set(public) == {"endpoint", "nodes"}
+    assert RESOURCE not in monitor.registered and set(public) == {"endpoint", "nodes", "publicKubeconfig"}
 
 
 def test_resource_gets_prefixed_groups_and_the_talosconfig_addresses() -> None:

@@ -85,7 +85,7 @@ def test_link_keeps_its_lease_beside_a_document_that_stops_the_default_dhcp(plan
 @pytest.mark.parametrize("platform", ["aws", "azure", "gcp", "oracle"])
 def test_vip_is_rejected_where_arp_moves_no_address(platform, contract):
     (error,) = blocking(make_plan(private_cluster(platform, contract, **VIP), patches=ROOT / "patches"))
-    assert error.startswith(f"network.vip: 10.0.1.5 cannot work on {platform}") and "load balancer" in error
+    assert error.startswith(f"network.vip: the VIP 10.0.1.5 cannot work on {platform}") and "load balancer" in error
 
 
 def test_missing_endpoint_is_not_answered_with_a_vip_that_cannot_work():

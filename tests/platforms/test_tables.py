@@ -16,12 +16,11 @@ from talos_stacks.core import tokens
 from talos_stacks.engine import credential_access
 from talos_stacks.engine.tools.plugins import PLUGIN_PACKAGES
 from talos_stacks.migration.sources import states
-from talos_stacks.simulator.image_factory import images
-from talos_stacks.simulator.machine import hardware
 from talos_stacks.state import StateResource
 from talos_stacks.topology import inputs
 from talos_stacks.topology.platforms import PLATFORMS, PROVIDERS
 from talos_stacks.topology.platforms.base import PlatformKind, PulumiProvider
+from talos_stacks.topology.talos_platforms import TALOS_PLATFORMS
 from tests.checkout import ROOT
 from tests.components.platforms import sites
 from tests.e2e.support import small
@@ -67,8 +66,7 @@ def every_platform(kind):
         "PLATFORMS in talos_stacks/cli/commands/cost.py, or WITHOUT_PRICES in this test": (
             kind.kind in {*cost.PLATFORMS, *WITHOUT_PRICES}
         ),
-        "PLATFORMS in talos_stacks/simulator/image_factory/images.py": kind.settings.image_platform in images.PLATFORMS,
-        "PLATFORMS in the simulator's machine/hardware.py": kind.settings.image_platform in hardware.PLATFORMS,
+        "TALOS_PLATFORMS in talos_stacks/topology/talos_platforms.py": kind.settings.image_platform in TALOS_PLATFORMS,
         f"docs/how-to/{kind.kind}.md, listed in mkdocs.yml and docs/index.md": all(
             f"how-to/{kind.kind}.md" in text(path) for path in ("mkdocs.yml", "docs/index.md")
         ),

@@ -80,6 +80,16 @@ EXISTING_NETWORK = small_cluster("openstack")["platform"] | {
     "network": {"id": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c11", "subnet": "6c0c0f0a-53a2-4b0e-9d0e-0d6f5f0b7c12"},
 }
 ON_EXISTING_NETWORK = {"kind": "openstack", "platform": EXISTING_NETWORK}
+
+
+def on_aws(address, **keys):
+    return {
+        "platform": {"kind": "bare-metal", "talosPlatform": "aws"},
+        "network": {"nodes": address.removesuffix("11") + "0/24", "interface": "eth0", **keys},
+        "nodes": [{"name": "cp", "role": "controlplane", "address": address}],
+    }
+
+
 CASES = {
     # The check: the stack's keys and patches without the mistake, and with it.
     "secret-in-clear": ({}, {"all": PASSWORD}),
@@ -100,6 +110,8 @@ CASES = {
         {"kind": "openstack", "versions": CONTRACT_1_13, "firewall": FIREWALL},
         {"kind": "openstack", "versions": CONTRACT_1_13, "firewall": FIREWALL, "all": CLOUD_PROVIDER},
     ),
+    "platform-vip": (on_aws("10.30.0.11"), on_aws("10.30.0.11", vip="10.30.0.5")),
+    "address-behind-nat": (on_aws("10.30.0.11"), on_aws("203.0.113.11")),
     "second-cni": ({}, cilium()),
     "cilium-services": (
         {**network(cni="none", kubeProxy=True), **cilium()},

@@ -141,7 +141,7 @@ def _key_pair(value: Any) -> dict[str, str]:
 
 def _interface(_row: MovedField, value: Any, _: Path) -> Iterator[Put]:
     device = _as_map(value, f"interface deviceSelector vlans {' '.join(KIND_BY_INTERFACE_KEY)} {_COMMON}")
-    _as_public({key: item for key, item in device.items() if key != "wireguard"})
+    _as_public({key: item for key, item in device.items() if key not in ("wireguard", "vip")})
     if "deviceSelector" in device:
         alias = _alias(device["deviceSelector"])
         yield alias
@@ -211,10 +211,10 @@ def _settings(link: Mapping[str, Any], kind: str, name: str) -> Iterator[Put]:
 def _vip(value: Any, link: str) -> Iterator[Put]:
     kind = next((kind for kind in VIP_KINDS if kind.field and get(value, kind.field)), LAYER_2)
     vip = _as_map(value, f"ip {kind.field}")
-    address = _as_text(vip.get("ip"))
+    address = _as_text(_as_public(vip.get("ip")))
     yield Put(kind.document, ("link",), link, address)
-    for key, item in _as_map(vip.get(kind.field), "apiToken").items():
-        yield Put(kind.document, (key,), item, address)
+    if kind.field:
+        yield from copies(kind.document, vip[kind.field], "apiToken", name=address, below=("vip", kind.field))
 
 
 def _route(value: Any) -> dict[str, Any]:

@@ -164,7 +164,7 @@ async def test_only_healthy_workers_wait_for_unhealthy_workers(probe):
 
 async def test_worker_that_fails_during_the_preflight_delays_other_upgrades(probe, monkeypatch):
     monkeypatch.setattr(scheduler, "HEAD_START", 0)
-    for method in ("interrupted", "run"):
+    for method in ("interrupted", "run", "check_late"):
         monkeypatch.setattr(UpgradePreflight, method, AsyncMock(return_value=[]))
     rollout = new_rollout(probe)
     await rollout.wait_for_predecessors(lab_topology().node(WORKER1), is_upgrade=True)
@@ -172,6 +172,7 @@ async def test_worker_that_fails_during_the_preflight_delays_other_upgrades(prob
     (before_upgrade,) = rollout.release_gates.before_update
     await before_upgrade(SimpleNamespace(name=WORKER1))
     assert probe.awaited_workers == [WORKER2]
+    UpgradePreflight.check_late.assert_awaited_once_with(lab_topology().node(WORKER1))
 
 
 async def test_failed_quorum_check_stops_the_rollout(probe):
