@@ -25,16 +25,18 @@ async def read_machines(endpoint: IPv4Address, credentials: Credentials) -> list
         context, url = await client_pool.kubernetes_context(control_plane), client_pool.kubernetes_url(control_plane)
     try:
         async with KubernetesClient(url, context) as kubernetes:
-            addresses = {node.name: first_ipv4(*sorted(node.addresses)) for node in await nodes.nodes(kubernetes)}
+            listed = {node.name: node for node in await nodes.nodes(kubernetes)}
     except KubernetesError as error:
         raise CliError(str(error)) from None
+    addresses = {name: first_ipv4(*sorted(node.addresses)) for name, node in listed.items()}
     if without_address := [name for name, ip in addresses.items() if ip is None]:
         raise CliError(f"Node {without_address[0]} has no IPv4 address; {IPV4_HINT}")
-    return list(await asyncio.gather(*(_read_machine(name, ip, credentials) for name, ip in addresses.items() if ip)))
+    reads = (_read_machine(listed[name], ip, credentials) for name, ip in addresses.items() if ip)
+    return list(await asyncio.gather(*reads))
 
 
-async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) -> Machine:
-    async with Client(str(ip), credentials, name=name) as client:
+async def _read_machine(node: nodes.Node, ip: IPv4Address, credentials: Credentials) -> Machine:
+    async with Client(str(ip), credentials, name=node.name) as client:
         text, disks, extensions, schematic_id, schematic = await asyncio.gather(
             client.machine_configuration(),
             client.disks(),
@@ -53,7 +55,7 @@ async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) ->
     return Machine(
         str(ip),
         parse_configuration(text, version),
-        name,
+        node.name,
         ip,
         disk,
         images=(*images_in(documents_in(schematic)), guess),  # older images do not record their schematic
@@ -61,5 +63,6 @@ async def _read_machine(name: str, ip: IPv4Address, credentials: Credentials) ->
         running_tag=version,
         running_schematic=schematic_id,
         architecture=running.arch,
+        node_addresses=node.addresses,
         talos_platform=running.platform,
     )

@@ -4,12 +4,13 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Network, ip_network
+from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Interface, IPv6Network, ip_network
 from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.findings import Finding, Location, join_names, show
 from talos_stacks.machineconfig.checks.final import matches_subnets
+from talos_stacks.machineconfig.addresses import parse_interface
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
 from talos_stacks.machineconfig.paths import format_config_path, locate_field, values_by_title
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
@@ -120,6 +121,8 @@ class Machine:
     """The files that the import built the config from."""
     architecture: str = ""
     """The CPU architecture that the node reports or the project states. Empty if it is not known."""
+    node_addresses: frozenset[str] = frozenset()
+    """The addresses of the machine's Node. Empty if Kubernetes was not queried."""
     talos_platform: str = ""
     """The Talos platform that the node reports. Empty if it was not queried."""
 
@@ -143,6 +146,16 @@ class Machine:
         """The node's address with its prefix length, or None if its config does not set it."""
         addresses = (address for link in self._links for address in link.addresses)
         return next((one for one in addresses if isinstance(one, IPv4Interface) and one.ip == self.address), None)
+
+    @property
+    def ipv6_address(self) -> IPv6Interface | None:
+        """The IPv6 address of the Node, or else the only static one on the link that has the node's address."""
+        own = (link for link in self._links if self.static_address in link.addresses)
+        static = [one for link in own for one in link.addresses if isinstance(one, IPv6Interface)]
+        reported = [one for one in map(parse_interface, self.node_addresses) if isinstance(one, IPv6Interface)]
+        candidates = [next((one for one in static if one.ip == known.ip), known) for known in reported] or static
+        routable = [one for one in candidates if not one.is_link_local]
+        return routable[0] if len(routable) == 1 else None
 
     @property
     def known_subnet(self) -> IPv4Network | None:

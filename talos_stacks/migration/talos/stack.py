@@ -2,9 +2,9 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_address, ip_network
+from ipaddress import IPv4Address, IPv4Network, IPv6Interface, IPv6Network, collapse_addresses, ip_address, ip_network
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -199,6 +199,9 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
     network = {**(first.virtual.network if first.virtual else {}), **network_of(machines, cluster, contract)}
     if "talosPlatform" in platform:  # The platform gives a new node its routes, and the others keep their patches.
         network.pop("gateway", None)
+    second = _ipv6_addresses(machines, network)
+    if second:
+        network["nodes"] = [*network["nodes"], *_ipv6_subnets(second.values())]
     versions: dict[str, Any] = {"talos": str(talos), "kubernetes": str(kubernetes), "contract": str(contract)}
     if any(machine.talos and machine.talos.contract == NEXT_TALOS for machine in machines):
         versions["allowUntested"] = True
@@ -213,8 +216,24 @@ def stack_of(machines: Sequence[Machine], bundle: Bundle, known: KnownSecrets | 
         "allowSchedulingOnControlPlanes": first.allows_scheduling,
         "platform": platform,
         **_roles(machines),
-        "nodes": [_node(machine, images.names[machine.name], network) for machine in machines],
+        "nodes": [
+            _node(machine, images.names[machine.name], network, second.get(machine.name)) for machine in machines
+        ],
     }
+
+
+def _ipv6_addresses(machines: Sequence[Machine], network: Mapping[str, Any]) -> dict[str, IPv6Interface]:
+    """Return the second address of each node, if the cluster is dual-stack and all are known. A VM has only one."""
+    is_dual_stack = [ip_network(subnet).version for subnet in network.get("podSubnets", ())] == [4, 6]
+    addresses = {one.name: one.ipv6_address for one in machines if one.ipv6_address and not one.virtual}
+    return addresses if is_dual_stack and len(addresses) == len(machines) else {}
+
+
+def _ipv6_subnets(addresses: Collection[IPv6Interface]) -> list[str]:
+    """As with IPv4, a public address is never widened."""
+    return [
+        *map(str, collapse_addresses(IPv6Network(one.ip) if one.ip.is_global else one.network for one in addresses))
+    ]
 
 
 def _talos_platform(machines: Sequence[Machine]) -> dict[str, str]:
@@ -320,12 +339,12 @@ def _roles(machines: Sequence[Machine]) -> dict[str, Any]:
     return {"roles": roles} if roles else {}
 
 
-def _node(machine: Machine, image: str, network: Mapping[str, Any]) -> dict[str, Any]:
+def _node(machine: Machine, image: str, network: Mapping[str, Any], second: IPv6Interface | None) -> dict[str, Any]:
     interface = machine.primary_link.name
     return {
         "name": machine.name,
         "role": "controlplane" if machine.is_control_plane else "worker",
-        "address": str(machine.address),
+        "address": [str(machine.address), str(second.ip)] if second else str(machine.address),
         **({} if image == DEFAULT_IMAGE else {"image": image}),
         **({} if interface in ("", network.get("interface")) else {"interface": interface}),
         "customLinks": True,

@@ -1,0 +1,52 @@
+"""An import writes the Talos platform and the addresses that the nodes report, and keeps their configs."""
+
+import re
+
+import pytest
+
+from talos_stacks.machineconfig import NodeFacts
+from talos_stacks.machinery import parse_configuration
+from talos_stacks.migration.talos import Machine, import_cluster
+from tests.migration.talos.clusters import MACHINES, ExampleCluster, OlderCluster, configurations
+from tests.migration.talos.imported import write_import
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.parametrize("platform", ["hcloud", "aws", "vmware", "metal"])
+def test_plain_image_of_an_imported_cluster_has_the_installer_of_its_platform(tmp_path, platform):
+    texts = configurations(ExampleCluster())
+    machines = [
+        Machine(name, parse_configuration(text), label=name, talos_platform=platform) for name, text in texts.items()
+    ]
+    imported = write_import(import_cluster(machines, "prod", tmp_path / "patches"), texts, tmp_path)
+    topology = imported.plan(lambda cluster: cluster.update(images={})).topology
+    assert f"/{platform}-installer/" in NodeFacts(topology, topology.nodes[0]).installer
+
+
+DUAL_STACK = """
+cluster:
+  network: {podSubnets: [10.244.0.0/16, 'fd00:1::/56'], serviceSubnets: [10.96.0.0/12, 'fd00:2::/112']}
+"""
+
+
+@pytest.mark.parametrize(
+    ("prefix", "is_static", "networks"),
+    [
+        ("fd00:9::", True, ["fd00:9::/64"]),
+        ("2a01:4f8::", True, ["2a01:4f8::11/128", "2a01:4f8::12/128", "2a01:4f8::21/128"]),
+        ("fd00:9::", False, ["fd00:9::11/128", "fd00:9::12/128", "fd00:9::21/128"]),
+    ],
+)
+def test_dual_stack_cluster_is_imported_with_both_addresses(tmp_path, prefix, is_static, networks):
+    texts, machines = configurations(OlderCluster(all=(DUAL_STACK,))), []
+    for name, (address, _) in MACHINES.items():
+        second = prefix + address[-2:]
+        if is_static:
+            texts[name] = re.sub(rf"( *- ){address}/24\n", rf"\g<0>\g<1>{second}/64\n", texts[name])
+        reported = frozenset(() if is_static else (address, second, name))
+        machines.append(Machine(name, parse_configuration(texts[name]), label=name, node_addresses=reported))
+    plan = write_import(import_cluster(machines, "prod", tmp_path / "patches"), texts, tmp_path).plan()
+    assert [*map(str, plan.topology.node("worker-1").addresses)] == ["10.1.0.21", f"{prefix}21"]
+    assert [*map(str, plan.topology.network.nodes)] == ["10.1.0.0/24", *networks]
+    assert not any("have only IPv4" in warning for warning in plan.warnings) and plan.topology.waivers == ()
