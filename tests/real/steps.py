@@ -12,6 +12,7 @@ from talos_stacks.clients import kubernetes as kubeapi
 from talos_stacks.clients.talos import Client, Code, TalosError
 from talos_stacks.clients.talos.errors import ignore_lost_connection
 from talos_stacks.engine.cluster.running_configs import read_talosconfig
+from talos_stacks.lifecycle.health.local_etcd import read_local_etcd
 from tests.real.availability import describe_outages, probing
 from tests.real.disks import failed_volume, wrong_install_disk
 from tests.real.expectations import StepError, eventually, expect, expect_equal
@@ -238,9 +239,8 @@ async def _wipe_two_members(run: Run) -> bool:
         new_ids = await run.cluster.query(Client.boot_id, WIPED)
         expect(all(new_ids[node] != boot_ids[node] for node in WIPED), "the wiped nodes have not rebooted")
         is_lost = not (await run.cluster.query(Client.etcd_status, [SURVIVOR]))[SURVIVOR].leader
-        for node, services in (await run.cluster.query(Client.services, WIPED)).items():
-            expected = "Preparing" if is_lost else "Running"
-            expect_equal("etcd" in services and services["etcd"].state, expected, f"state of etcd on {node}")
+        for node, etcd in (await run.cluster.query(read_local_etcd, WIPED)).items():
+            expect(etcd.awaits_bootstrap if is_lost else etcd.running, f"on {node}, {etcd}")
 
     await run.cluster.query(wipe, WIPED)
     await eventually(check_settled, run.cluster.timeout)

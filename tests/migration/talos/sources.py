@@ -111,7 +111,9 @@ def _talhelper_project(example: OlderCluster):
 
 
 def _topf_project(example: OlderCluster):
-    folders = {"all": (DISK, *example.all), "control-plane": example.controlplane, "worker": example.worker}
+    # Unlike talosctl, topf names no default disk, so a config without the selector could not be installed.
+    shared = (patch for patch in example.all if "diskSelector: {$patch: delete}" not in patch)
+    folders = {"all": (DISK, *shared), "control-plane": example.controlplane, "worker": example.worker}
     folders |= {f"node/{name}": own_patches(example, name) for name in _NODES}
     files = {
         f"{folder}/{number:02}-setting{number}.yaml": patch
