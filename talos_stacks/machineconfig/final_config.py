@@ -295,11 +295,14 @@ class FinalConfig:
 
     def _lacks_key(self, location: Location) -> bool:
         """No secret can supply a missing key, although its finding has the line of the map, where a secret may be."""
-        try:
-            parent = value_at(self.documents[location.document], location.path[:-1])
-            return isinstance(parent, dict) and location.path[-1] not in parent
-        except LookupError:
-            return False
+        for length, key in enumerate(location.path):
+            try:
+                parent = value_at(self.documents[location.document], location.path[:length])
+            except LookupError:
+                return False
+            if isinstance(parent, dict) and key not in parent:
+                return True
+        return False
 
     def is_secret_at(self, title: str, path: Path, value: object) -> bool:
         """Return whether a value only stands in for a secret, so that nothing can be compared with it."""

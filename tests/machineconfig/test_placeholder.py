@@ -216,10 +216,16 @@ def test_finding_shows_everything_except_the_secret(text: str, expected: str, tm
     assert not any(P in line or "a secret value" in line for line in lines)
 
 
-def test_missing_key_is_reported_although_its_map_begins_in_the_line_of_a_secret(tmp_path: Path) -> None:
-    patch = '{apiVersion: v1alpha1, kind: KubeAuthenticationWebhookConfig, version: {{ secret("a") | flow }} }\n'
-    (finding,) = findings_of(tmp_path, patch)
-    assert "kubeconfig is missing" in finding
+@pytest.mark.parametrize(
+    ("keys", "missing"),
+    [
+        ("kind: KubeAuthenticationWebhookConfig, version", "kubeconfig"),
+        ("kind: VirtualMachineProfileConfig, name: a, machine", "cpu.mode"),
+    ],
+)
+def test_missing_key_is_reported_although_its_map_begins_in_the_line_of_a_secret(tmp_path, keys, missing):
+    (finding,) = findings_of(tmp_path, "{apiVersion: v1alpha1, " + keys + ': {{ secret("a") | flow }} }\n')
+    assert f"{missing} is missing" in finding
 
 
 def test_patch_repr_hides_secret_values() -> None:

@@ -2,7 +2,7 @@
 
 The change rules, the plan, the order of the steps, the hooks, the operations, the end and the summary are the real
 ones. This module plays Pulumi, the Talos provider and the platform. Like Pulumi, it stores a step whose provider has
-returned, even if the gate after it fails. It refreshes nothing, and a rotation only raises its counter.
+returned, even if the gate after it fails. It refreshes only a VM's power, and a rotation only raises its counter.
 """
 
 import asyncio
@@ -139,6 +139,13 @@ class Stack:
         self.state = replace(self.state, memberships=self.state.memberships | {node.name})
         return machine
 
+    def has_vm_update(self, node):
+        """The refresh after a killed update finds the VM that this update has left off."""
+        if node.name not in self.sizes:
+            return False
+        is_left_off = not self.memory[node.name].is_on and f"Shutdown {node.name}" in self.memory.changes
+        return self.sizes[node.name] != node.memory or (is_left_off and not node.hold)
+
     def store(self, field, name, value):
         """Store the resource of a node, or delete it if the value is None."""
         values = {**getattr(self.state, field), name: value}
@@ -153,7 +160,7 @@ class Stack:
         change = StackChange(state, plan, PLATFORM)
         if found := errors(change):
             raise pulumi.RunError("\n".join(found))
-        resized = [node.name for node in plan.topology.nodes if self.sizes.get(node.name, node.memory) != node.memory]
+        resized = [node.name for node in plan.topology.nodes if self.has_vm_update(node)]
         rollout_plan = plan_changes(change.pending, UpdateFacts(machines=dict.fromkeys(resized, True)))
         progress = Progress(rollout_plan)
         code, cause = await _Update(self, change, progress).run()
@@ -275,7 +282,7 @@ class _Update:
 
         if node.name not in self._stack.sizes:
             await self._step(tokens.PROXMOX_VM, node.name, create, operation="create")
-        elif self._stack.sizes[node.name] != node.memory:
+        elif self._stack.has_vm_update(node):
             await self._step(tokens.PROXMOX_VM, node.name, resize, self._rollout.machine_gates)
 
     async def _upgrade(self, node):
