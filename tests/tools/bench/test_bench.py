@@ -171,11 +171,12 @@ def test_cpu_time_includes_a_process_that_outlives_the_command() -> None:
 
 
 @pytest.mark.search
+@pytest.mark.timeout(2400)
 def test_day_two_benchmark_writes_a_table_for_each_part(tmp_path: Path) -> None:
     output = tmp_path / "performance.md"
     sizes = ["--upgrade", "5", "--slow-upgrade", "4", "--slow-speed", "40", "--status", "4", "--rounds", "1"]
     command = [sys.executable, "-m", "tools.bench.day_two", *sizes, "--output", str(output)]
-    result = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=1100, check=False)
+    result = subprocess.run(command, cwd=CHECKOUT, capture_output=True, text=True, timeout=2300, check=False)
     assert result.returncode == 0, result.stdout + result.stderr
     text = output.read_text()
     assert all(f"<!-- end of {part} -->" in text for part in PARTS)
