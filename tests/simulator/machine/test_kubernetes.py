@@ -118,7 +118,8 @@ async def test_kubelets_join_with_auto_approved_certificates(client: Client) -> 
     approved = [
         request["status"]["conditions"][0]["reason"] for request in requests if request["status"].get("certificate")
     ]
-    assert approved == ["AutoApproved"] * len(MACHINES)
+    # A kubelet repeats its request if the controller manager is slow to start.
+    assert set(approved) == {"AutoApproved"} and len(approved) >= len(MACHINES)
 
 
 @pytest.mark.parametrize("kind", ["Deployment", "StatefulSet", "DaemonSet"])
