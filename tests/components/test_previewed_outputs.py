@@ -54,7 +54,11 @@ def unknown_outputs(keys, secrets=None):
 
 @pytest.mark.parametrize(
     ("kind", "expected"),
-    [("kubernetes", {"kubeconfig", "oidcKubeconfig"}), ("talos", {"talosconfig"}), ("token", set())],
+    [
+        ("kubernetes", {"kubeconfig", "oidcKubeconfig", "publicKubeconfig"}),
+        ("talos", {"talosconfig"}),
+        ("token", set()),
+    ],
 )
 def test_rotation_hides_only_the_outputs_that_it_changes(kind, expected):
     assert unknown_outputs(rotating(kind)) == expected

@@ -32,7 +32,7 @@ async def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[
 async def pull(lab: Lab) -> dict[str, bool]:
     node = SimpleNamespace(name="a", hold=False, is_vm=True, address=lab.named("a").hardware.address)
     topology = SimpleNamespace(nodes=[node], installs=lambda _: True, talos_of=lambda _: NEXT_TALOS_PATCH)
-    topology.image_of = lambda _: SimpleNamespace(tag=None)
+    topology.image_of, topology.waivers = lambda _: SimpleNamespace(tag=None), ()
     return dict(await pull_installers(topology, {"a": SCHEMATIC}, lab.credentials(), WaitOptions(timeout=60)))
 
 
