@@ -995,7 +995,7 @@
   stack: bonded
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): assigns the VIP 192.168.1.120 to eth5 in Layer2VIPConfig, but
-    patches/all/22-addresses.yaml.j2:14 already assigns it to bond0.20 in Layer2VIPConfig; remove it: the stack file
+    patches/all/22-addresses.yaml.j2:15 already assigns it to bond0.20 in Layer2VIPConfig; remove it: the stack file
     determines the VIP's link [vip-twice]
   files:
     controlplane/70-x.yaml: |
@@ -1825,7 +1825,7 @@
   stack: dual-stack
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): assigns the VIP fd00:1::120 to eth5 in Layer2VIPConfig, but
-    patches/all/22-addresses.yaml.j2:14 already assigns it to bond0.20 in Layer2VIPConfig; remove it: the stack
+    patches/all/22-addresses.yaml.j2:15 already assigns it to bond0.20 in Layer2VIPConfig; remove it: the stack
     file determines the VIP's link [vip-twice]
   files:
     controlplane/70-x.yaml: |

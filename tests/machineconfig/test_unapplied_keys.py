@@ -21,6 +21,7 @@ from tests.components.every_key import keys, stack
 from tests.machineconfig.queries import document, one_line
 from tests.machineconfig.stacks import DUAL, IN_FIELDS, raw, write
 from tests.projects import old_project
+from tests.topology.samples import cloud_cluster
 from tests.versions import CONTRACT, CONTRACT_1_13, CONTRACT_1_14, DEFAULT
 
 pytestmark = pytest.mark.slow
@@ -89,7 +90,8 @@ def clusters() -> Iterator[dict[str, Any]]:
     """Yield clusters that together use every built-in patch, in both config formats."""
     leased = raw(platform__dhcp=True, nodes=[CP1 | {"mac": "BC:24:11:00:00:01"}])
     with_volume = raw(nodes=[CP1 | {"volumes": {"data": {"slot": 1, "size": 10}}}])
-    for cluster in (raw(**EXTRAS), raw(**DUAL), leased, with_volume, *map(stack, PLATFORMS)):
+    on_vmware = cloud_cluster("vmware") | {"network": {"nodes": ["203.0.113.0/24", "198.51.100.0/24"]}}
+    for cluster in (raw(**EXTRAS), raw(**DUAL), leased, with_volume, on_vmware, *map(stack, PLATFORMS)):
         yield {**cluster, "versions": CONTRACT_1_13}
         yield {**cluster, "versions": DEFAULT}
 

@@ -159,6 +159,7 @@ def _on_any_link(facts: NodeFacts, fields: Mapping[str, Any], values: Mapping[st
 
 def _network(facts: NodeFacts) -> Iterator[Setting]:
     """Require the node's link, addresses, gateways and VIPs."""
+    yield from _platform_network(facts)
     if facts.link is None:
         return
     patch = "all/21-links" if facts.has_link_documents else "all/20-network"
@@ -185,6 +186,17 @@ def _network(facts: NodeFacts) -> Iterator[Setting]:
             yield _setting("network.vip", patch, *fields, document)
     if facts.configures_link:
         yield from _named_link(facts, patch)
+
+
+def _platform_network(facts: NodeFacts) -> Iterator[Setting]:
+    key = "platform.talosPlatform"
+    if facts.broken_offloads:
+        form = _document("EthernetConfig", bool, "features")
+        yield _setting(key, "all/24-offloads", form, is_implied=True)
+    if facts.flannel_arguments and facts.node.is_controlplane:
+        field = _field("cluster.network.cni.flannel.extraArgs", _mentions("--iface"))
+        document = _document("KubeFlannelCNIConfig", _mentions("--iface"), "extraArgs")
+        yield _setting(key, "controlplane/32-flannel", *_by_contract(facts, field, document), is_implied=True)
 
 
 def _named_link(facts: NodeFacts, patch: str) -> Iterator[Setting]:
