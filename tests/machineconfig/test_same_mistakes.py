@@ -32,7 +32,7 @@ DIFFERENCES = {
 NOT_COMPARED = {
     "is about the text of a patch": "template-in-plain-file yaml mapping json-patch cannot-be-merged",
     "is about two files": "patch-conflict object-conflict",
-    "is about the stack file": "open-port-forwards open-security-groups",
+    "is about the stack file": "address-behind-nat open-port-forwards open-security-groups platform-vip",
     "is about documents": "kind-and-version unknown-kind document-twice document-rivals",
     "is about the choice of form": """
         form-of-contract delete-misses document-and-field empty-search-domains interface-in-two-forms""",
