@@ -3,6 +3,7 @@
 import inspect
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -18,7 +19,6 @@ lazy from talos_stacks.topology.stackfile.layers import ValueOrigins
 from .held_registration import HeldRegistration
 from .instructions import Instructions
 from .sdk import has_plain_mocks, is_dry_run, wait_for_hooks, when_program_returns
-lazy from ..testing import extend_plain_mocks
 
 MANUAL = "docs/how-to/own-machines.md"
 Handler = Callable[[Any], Awaitable[object] | None]
@@ -131,7 +131,8 @@ def current_program() -> ProgramRegistry:
     if monitor not in _BY_MONITOR:
         _BY_MONITOR[monitor] = ProgramRegistry()
         if has_plain_mocks():
-            extend_plain_mocks()
+            # By name, because that module imports every component, and no deployment needs it.
+            import_module("..testing", __package__).extend_plain_mocks()
     return _BY_MONITOR[monitor]
 
 

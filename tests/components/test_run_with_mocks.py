@@ -96,8 +96,7 @@ def test_no_lazy_import_keeps_a_mock(project):
             if name.startswith("talos_stacks") and module is not mocks:
                 for key, value in vars(module).items():
                     is_function = type(value) is type(lambda: None) and value.__module__ == mocks.__name__
-                    is_entry = key in ("run_with_mocks", "extend_plain_mocks")
-                    if (is_function and not is_entry) or isinstance(value, unittest.mock.Mock):
+                    if (is_function and key != "run_with_mocks") or isinstance(value, unittest.mock.Mock):
                         print(name, key)
     """
     result = python(project, "-c", code)
