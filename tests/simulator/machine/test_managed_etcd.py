@@ -110,7 +110,9 @@ async def test_learner_is_not_restarted_and_joins_again_after_an_interruption(la
     await lab.apply(machine, lab.configuration("cp2", "controlplane", QUOTA))
     await lab.clock.sleep(10, at_least=0.5)
     assert machine.session.etcd.service_spec == spec
-    await machine.session.etcd.process.kill()
+    async with machine.session.etcd._leaving:  # Holds the service between the exit of its process and its own end.
+        await machine.session.etcd.process.kill()
+        assert not machine.session.etcd._needs_restart()
     await until(lambda: machine.member not in (0, first), "another member ID")
     lab.faults.clear("cp2", "etcd-behind")
     await until(lambda: lab.events("etcd-voting", "cp2"), "the promotion")

@@ -191,7 +191,8 @@ class ManagedEtcd(Etcd):
             self._spec = None
 
     def _needs_restart(self) -> bool:
-        if self._left or (self._marker.exists() and self.alive):
+        # The state outlasts the process, so that a learner that has just exited is not started with its old data.
+        if self._left or (self._marker.exists() and self.state == "Running"):
             return False
         desired = ServiceSpec.of(self._session)
         return desired != self._spec and bool(desired.listen_addresses)
