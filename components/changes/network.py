@@ -96,6 +96,8 @@ def _find_obstacles(change: StackChange, move: Move) -> Iterator[tuple[str, str]
     state, node, restore = change.state, move.node, f"restore {move.old_address}"
     if not change.platform.moves_addresses:
         yield change.platform.messages.address_change, f"{restore}; instead, {_SUCCESSOR}"
+    if node.reached_at != node.address:
+        yield "its publicAddress cannot show which of the two it has", f"{restore}; instead, {_SUCCESSOR}"
     if ip_address(move.old_address).version != node.address.version:
         yield "a node cannot change its primary IP family", f"{restore}, and list the new address after it"
     for name, address in state.addresses.items():
@@ -290,9 +292,9 @@ def check_firewall_lockout(topology: Topology) -> list[str]:
     if topology.platform.port_forward_mode:  # The nodes see this host's public address, which it may not know.
         return []
     allowed = (*topology.network.nodes, *topology.firewall.talos_api)
-    if any(map(topology.unknown.is_in, (*allowed, *topology.talosconfig_endpoints))):
+    if any(map(topology.unknown.is_in, (*allowed, *(node.reached_at for node in topology.controlplanes)))):
         return []
-    sources = {source: node for node in topology.controlplanes if (source := source_address(node.address)) is not None}
+    sources = {source: node for node in topology.controlplanes if (source := source_address(node.reached_at))}
     return [
         f"firewall.talosApi: does not include {source}, this host's address toward {node.name}: once the firewall is"
         " active, this host cannot change any node; add its network, unless the nodes see a different (NAT) address"

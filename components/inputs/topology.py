@@ -80,8 +80,8 @@ class GivenTopology:
         """Raise ``pulumi.RunError`` for a ``machine`` that is no resource, and for an Output that must be plain."""
         self._values: Any = map_strings(str, given)  # a copy of the dicts and lists
         self.machines: dict[str, pulumi.CustomResource] = {}
-        self.addresses: dict[str, Any] = {}
-        """The `address` of each node with such a machine, as it was given."""
+        self.addresses: dict[str, list[Any]] = {}
+        """The `address` and the `publicAddress` of each node with such a machine, as they were given."""
         errors = self._take_machines()
         self.outputs = {path: value for path, value in walk(self._values) if isinstance(value, pulumi.Output)}
         self._kinds = output_kinds(self._values, self.outputs)
@@ -100,7 +100,7 @@ class GivenTopology:
                 hint = "give each node an entry without `count`, and the resource whose deletion ends its machine"
                 errors.append(Finding.at(("nodes", index, MACHINE), NOTHING, "is not one provider's resource", hint))
             elif isinstance(name := node.get("name"), str):
-                self.machines[name], self.addresses[name] = machine, node.get("address")
+                self.machines[name], self.addresses[name] = machine, [node.get("address"), node.get("publicAddress")]
         return errors
 
     @property

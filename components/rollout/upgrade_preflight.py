@@ -68,11 +68,13 @@ async def pull_installers(
     nodes = [node for node in topology.nodes if topology.installs(node) and not node.hold]
     async with wait_options.client_pool(credentials) as client_pool:
         results = await asyncio.gather(*map(pull, nodes))
-    if other_platforms:
-        raise InstallerPullError("\n".join(sorted(other_platforms)))
     if errors := [error for error in results if error]:
-        hint = "check that the version and the extensions exist, and that the registry is reachable"
-        raise InstallerPullError("\n".join([*errors, hint, LATER_CHANGES_HINT]))
+        errors += [
+            "check that the version and the extensions exist, and that the registry is reachable",
+            LATER_CHANGES_HINT,
+        ]
+    if other_platforms or errors:
+        raise InstallerPullError("\n".join([*sorted(other_platforms), *errors]))
     return is_up_to_date
 
 

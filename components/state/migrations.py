@@ -42,19 +42,21 @@ Migration = Callable[[pulumi.StateMigrationArgs], pulumi.StateMigrationResult | 
 
 
 class AddressMapping:
-    """Lets this process reach the nodes through the stack's Talos endpoints or gateway port forwards."""
+    """Lets this process reach the nodes through the stack's public addresses, Talos endpoints or gateway ports."""
 
     def __init__(self, topology: Topology) -> None:
         self._deployed: set[IPv4Address | IPv6Address] = set()
+        self._state: StateIndex | None = None
         self.use(topology)
 
     def use(self, topology: Topology) -> None:
         self._topology = topology
-        use_routes(topology, self._deployed)
+        use_routes(topology, self._deployed, state=self._state)
 
     def read(self, args: pulumi.StateMigrationArgs) -> None:
         """Also map the nodes that are only in the state, for their removal. This state migration changes nothing."""
-        applies = (item for item in StateIndex(args.old_state) if item.type == tokens.CONFIGURATION_APPLY)
+        self._state = StateIndex(args.old_state)
+        applies = (item for item in self._state if item.type == tokens.CONFIGURATION_APPLY)
         self._deployed = {ip_address(item.inputs["node"]) for item in applies}
         self.use(self._topology)
 

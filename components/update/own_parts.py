@@ -31,6 +31,7 @@ from talos_stacks.state import StateResource, reveal, urn_name
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.machine_changes import DEFAULTS
 from talos_stacks.state.own_program import machine_owners
+from talos_stacks.state.public_addresses import stored_public_addresses
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.state.resource import MACHINE
 from talos_stacks.topology import Node, Topology
@@ -155,9 +156,12 @@ class MachineSteps:
         self._failure = ""
         self._rejections = Rejections("these machines cannot be changed, so their nodes were left as they are:")
         self._addresses = {
-            node.name: asyncio.ensure_future(pulumi.Output.from_input(given.addresses[node.name]).future())
+            node.name: [
+                asyncio.ensure_future(pulumi.Output.from_input(it).future()) for it in given.addresses[node.name]
+            ]
             for node in self._members
         }
+        self._public_addresses = stored_public_addresses(deployed.resources)
 
     async def run(self) -> DeployedState:
         """Wait for the step of each member's machine, and add the new ones to the state. Raises ``pulumi.RunError``."""
@@ -241,7 +245,7 @@ class MachineSteps:
             # An earlier update may have created it. Pulumi deletes the old machine after any program that succeeds.
             self._add_replacement(node, self._obstacles(node))
         if is_dry_run() and node.name in self._replaced:
-            await self._addresses[node.name]  # It may be an output that repeats an input of the machine.
+            await asyncio.gather(*self._addresses[node.name])  # An output may repeat an input of the machine.
             self._reject(node, self._address_conflicts(node))
 
     def _ignored_inputs(self, node: Node, request: Request) -> list[str]:
@@ -315,23 +319,22 @@ class MachineSteps:
         is_endpoint = (
             urlsplit(deployed.nodes[node.name].configuration.endpoint).hostname == deployed.addresses[node.name]
         )
-        if is_endpoint and not self._has_fixed_address(node):
+        if is_endpoint and deployed.addresses[node.name] not in self._fixed_addresses(node):
             yield f"has the endpoint's address, which would go with its machine; {keep}, or first change `endpoint`"
         control_planes = {name for name, applied in deployed.nodes.items() if applied.is_controlplane}
         if control_planes == {node.name}:
             yield f"is the only control plane, and has all etcd data; {keep}, or first add another control plane"
 
-    def _has_fixed_address(self, node: Node) -> bool:
+    def _fixed_addresses(self, node: Node) -> list[Any]:
         """An address that is known before the machine's step does not come from that machine."""
-        address = self._addresses[node.name]
-        given = address.result() if address.done() else None
-        return self._deployed.addresses.get(node.name) in as_list(given)
+        return [address for given in self._addresses[node.name] if given.done() for address in as_list(given.result())]
 
     def _address_conflicts(self, node: Node, inputs: Any = None) -> Iterator[str]:
         if not self._is_running(node) or node.name in self._deleted_first:
             return
         requested = (value.partition("/")[0] for _, value in walk(inputs) if isinstance(value, str))
-        if self._has_fixed_address(node) or self._deployed.addresses[node.name] in requested:
+        address = self._deployed.addresses[node.name]
+        if {address, self._public_addresses.get(address, address)} & {*self._fixed_addresses(node), *requested}:
             yield (
                 "keeps its address, so its old and its new machine cannot run together; keep the name, and use"
                 " machine_options(ResourceOptions(delete_before_replace=True))"

@@ -117,7 +117,7 @@ _PUBLIC_TEXTS = """
     cluster.network.serviceSubnets.* cluster.network.cni.name cluster.proxy.mode cluster.proxy.image
     cluster.etcd.image cluster.etcd.advertisedSubnets.* cluster.etcd.listenSubnets.*
     cluster.apiServer.image cluster.controllerManager.image cluster.scheduler.image cluster.coreDNS.image
-    BondConfig.links.* VLANConfig.parent Layer2VIPConfig.link"""
+    BondConfig.links.* VLANConfig.parent Layer2VIPConfig.link HCloudVIPConfig.link"""
 """The settings with strings whose format Talos, the topology or the kernel determines."""
 _PUBLIC = frozenset(tuple(path.split(".")) for path in _PUBLIC_TEXTS.split())
 _PUBLIC_DOCUMENT_KEYS = frozenset(("apiVersion", "kind", "name", "hostname"))

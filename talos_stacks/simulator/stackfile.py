@@ -68,6 +68,7 @@ def hardware_for_node(
         "name": name,
         "address": str(node["address"]),
         "platform": "metal",
+        **({"public_address": public} if (public := _public_address(node)) else {}),
         "mac": "02:" + ":".join(digest.hex[index : index + 2] for index in range(0, 10, 2)),
         "listed_disks": _disks(node),
         "ports": [{"bus_path": member} for member in _bond_members(node, platform)],
@@ -75,6 +76,10 @@ def hardware_for_node(
         **({"talos_version": talos} if talos else {}),
         **({"architecture": architecture} if architecture else {}),
     }
+
+
+def _public_address(node: Mapping[str, Any]) -> str:
+    return str(parse_address(str(node.get("publicAddress"))) or "")
 
 
 def _with_discovered(description: Mapping[str, Any], record: Record, identity: Fingerprint) -> dict[str, Any]:
@@ -180,6 +185,15 @@ class StackFile:
         return bool(mapping(mapping(self.cluster.get("platform")).get("talosApi")).get("open"))
 
     @property
+    def public_addresses(self) -> list[str]:
+        return [*filter(None, map(_public_address, self.nodes))]
+
+    @property
+    def may_be_remote(self) -> bool:
+        """Whether an operator without a route to the node network may have a way to the nodes."""
+        return bool(self.remote_forwards() or self.public_addresses) or self.leaves_topology_to_program
+
+    @property
     def public_services(self) -> list[tuple[str, int]]:
         """The address and port of each public service: the Image Factory, object storage and Scaleway's API."""
         factory = str(parse_address(_host(self.factory)) or FACTORY_ADDRESS)
@@ -258,7 +272,7 @@ class StackFile:
     @property
     def addresses(self) -> list[IPv4Address | IPv6Address]:
         hosts = [*self.vips, _host(self.factory), _host(str(self.cluster.get("endpoint", ""))), *self.load_balancers]
-        hosts += [address for address, _ in self.remote_forwards()]
+        hosts += [*self.public_addresses, *(address for address, _ in self.remote_forwards())]
         machines = [entry["address"] for entry in self.kubeadm] + [
             address for entry in _valid_nodes(self.cluster.get("nodes")) for address in _as_list(entry["address"])
         ]
@@ -314,6 +328,7 @@ class StackFile:
             yield _host(self.factory), self.factory_port
         for entry in self.nodes:
             yield str(entry["address"]), TALOS_API_PORT
+        yield from ((address, TALOS_API_PORT) for address in self.public_addresses)
         for address in self.control_planes:
             yield from ((address, port) for port in (KUBERNETES_API_PORT, *_ETCD_PORTS))
         yield from ((vip, KUBERNETES_API_PORT) for vip in self.vips if parse_address(vip))

@@ -73,3 +73,8 @@ class Endpoint:
     @override
     def __str__(self) -> str:
         return self.url
+
+
+def is_private(address: IPv4Address | IPv6Address) -> bool:
+    """Return whether an address is in one of ``PRIVATE_RANGES``."""
+    return any(address in network for network in PRIVATE_RANGES)

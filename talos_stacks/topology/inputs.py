@@ -21,7 +21,7 @@ class _NodeArgs:
     """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
     address: Input[str] | Sequence[Input[str]] | None = None
     """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config.
-    The node is reached at the first one."""
+    The node is reached at the first one, unless it has a `publicAddress`."""
     zone: str | None = None
     """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
     image: str | None = None
@@ -125,6 +125,9 @@ class BackupArgs:
 class BareMetalNodeArgs(_NodeArgs):
     """A bare-metal node."""
 
+    public_address: Input[str] | None = field(default=None, metadata={"key": "publicAddress"})
+    """The address that talos-stacks connects to instead of `address`, from maintenance mode on. It can be on another
+    link or behind NAT. The nodes never use it."""
     link: LinkArgs | None = None
     """The node's primary link. Defaults to `platform.link`."""
     disks: Mapping[str, DiskArgs] | None = None

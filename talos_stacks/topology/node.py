@@ -33,7 +33,7 @@ class Node(Model):
     """The node's role: controlplane, worker, system (a tainted worker for cluster add-ons), or a key of `roles`."""
     addresses: Annotated[Addresses, ADDRESS] = Field(alias="address", examples=["192.168.1.121", "192.0.2.1"])
     """The node's IP address, or a list of one IPv4 and one IPv6 address, used for both the machine and its config. The
-    node is reached at the first one."""
+    node is reached at the first one, unless it has a `publicAddress`."""
     zone: Name | None = None
     """The node's zone, which must be a key of `zones`. Required if the stack has zones."""
     image: Name = "default"
@@ -62,7 +62,7 @@ class Node(Model):
 
     @property
     def address(self) -> IPv4Address | IPv6Address:
-        """The primary address, at which talos-stacks and other nodes reach the node."""
+        """The primary address, at which other nodes reach the node."""
         return self.addresses[0]
 
     def at_address(self, address: str) -> Self:
@@ -94,6 +94,11 @@ class Node(Model):
         return self.machine_type == "controlplane"
 
     # Properties that only some platforms know. Their node classes override these defaults.
+
+    @property
+    def reached_at(self) -> IPv4Address | IPv6Address:
+        """The address that talos-stacks and talosctl connect to, unless a gateway forwards ports."""
+        return self.address
 
     @property
     def is_vm(self) -> bool:

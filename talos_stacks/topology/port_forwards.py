@@ -6,6 +6,7 @@ from ipaddress import IPv4Address, IPv6Address
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.findings import Finding, Path
+from talos_stacks.topology.addresses import Endpoint
 from talos_stacks.topology.topology import Topology
 
 _TALOS_BASE, _KUBERNETES_BASE = 50000, 40000
@@ -62,7 +63,8 @@ def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Add
     if url := topology.remote_access.kubernetes_url:
         return {f"{topology.endpoint.host}:{topology.endpoint.port}": url.host_port}
     if not topology.platform.port_forward_mode:
-        return {}
+        server = _public_api_server(topology)
+        return {f"{topology.endpoint.host}:{topology.endpoint.port}": server.host_port} if server else {}
     gateway, forwards = topology.platform.gateway_addresses[0], gateway_ports(topology, left)
     endpoint = f"{gateway}:{endpoint_port(topology).public_port}"
     if public := topology.platform.endpoint_forward:
@@ -71,6 +73,16 @@ def forwarded_addresses(topology: Topology, left: Iterable[IPv4Address | IPv6Add
         f"{topology.endpoint.host}:{topology.endpoint.port}": endpoint,
         **{f"{forward.address}:{forward.port}": f"{gateway}:{forward.public_port}" for forward in forwards},
     }
+
+
+def _public_api_server(topology: Topology) -> Endpoint | None:
+    """Return the API server that stands in for an endpoint in the node network, if a control plane has a public one."""
+    address = topology.endpoint.address
+    public = [node for node in topology.controlplanes if node.reached_at != node.address]
+    if not (public and address and topology.network.network_of(address)):
+        return None
+    node = next((node for node in public if address in node.addresses), public[0])
+    return Endpoint(str(node.reached_at), KUBERNETES_API_PORT)
 
 
 def permanent_forward(topology: Topology, host: str, port: int) -> str | None:
@@ -88,7 +100,7 @@ def talosctl_endpoints(topology: Topology, *, permanent: bool = False) -> list[s
         return [str(endpoint) for endpoint in named]
     is_closed = permanent and topology.platform.port_forward_mode == "during-up"
     forwards = {} if is_closed else forwarded_addresses(topology)
-    return [forwards.get(f"{address}:{TALOS_API_PORT}", str(address)) for address in topology.talosconfig_endpoints]
+    return [forwards.get(f"{node.address}:{TALOS_API_PORT}", str(node.reached_at)) for node in topology.controlplanes]
 
 
 def check_port_range(topology: Topology) -> Iterator[Finding]:

@@ -357,6 +357,12 @@ class Topology(Model):
         return self.nodes[0].address.version
 
     @property
+    def public_addresses(self) -> dict[str, str]:
+        """The `publicAddress` for the primary address of each node that has one, including those that retire."""
+        nodes = self._written or self.nodes
+        return {str(node.address): str(node.reached_at) for node in nodes if node.reached_at != node.address}
+
+    @property
     def talosconfig_endpoints(self) -> tuple[IPv4Address | IPv6Address, ...]:
         """The talosctl endpoints: the control plane nodes' own addresses. Never the VIP, which depends on etcd."""
         return tuple(node.address for node in self.controlplanes)

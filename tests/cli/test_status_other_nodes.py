@@ -6,6 +6,7 @@ import pytest
 
 from tests.cli.etcd_restore.project import enter_project
 from tests.clients.kubernetes.server import node
+from tests.memory_cluster.errors import HttpError
 
 pytestmark = pytest.mark.slow
 
@@ -54,3 +55,9 @@ def test_nodes_of_the_stack_are_not_named_although_they_retire_or_lack_their_ent
     project.stack["nodes"][-2]["retire"] = True
     del project.stack["nodes"][-1]
     assert lines_about(project, "no node of this stack") == [[], []]
+
+
+def test_nodes_outside_the_stack_are_not_counted_without_kubernetes(project, memory):
+    memory.fail("list nodes", HttpError(500))
+    cluster = json.loads(project.command("status", "--output=json")[1])["cluster"]
+    assert (cluster["otherNodes"], cluster["otherNodesReady"]) == (None, None)

@@ -124,7 +124,7 @@ class OwnStack:
             machines[name] = self._declare(name, **settings)
         self._hooks = current_program().machines.hooks
         addresses = {name: settings.get("address", "192.0.2.9") for name, settings in self._settings.items()}
-        addresses = {name: it(machines[name]) if callable(it) else it for name, it in addresses.items()}
+        addresses = {name: [it(machines[name]) if callable(it) else it, None] for name, it in addresses.items()}
         topology = self._plan.topology.holding([name for name, it in self._settings.items() if it.get("hold")])
         retiring = {name for name, settings in self._settings.items() if settings.get("retire")}
         nodes = tuple(node.model_copy(update={"retire": node.name in retiring}) for node in topology.nodes)

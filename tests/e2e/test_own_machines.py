@@ -13,7 +13,15 @@ from talos_stacks.simulator.machine.invariants import QUORUM, TWO_DOWN
 from tests.docs.outputs import assert_documented
 from tests.docs.pages import blocks
 from tests.e2e.support.killing import state_file
-from tests.e2e.support.own_machines import OwnMachines, replacing, update_inline
+from tests.e2e.support.own_machines import (
+    OwnMachines,
+    assert_healthy,
+    assert_replaced,
+    assert_retired,
+    replacing,
+    update_inline,
+    when,
+)
 from tests.migration.kubeadm.real import SHARED, certificates, kubeadm
 from tools.programs import find_program
 
@@ -54,38 +62,8 @@ def lab(tmp_path_factory, old_cluster):
         lab.down()
 
 
-def when(entries, machine, event):
-    """Return the number of a machine's first event of a kind. Any member may record that another has left etcd."""
-    numbers = [it["n"] for it in entries if it["event"] == event and it.get("member", it["machine"]) == machine]
-    assert numbers, f"{machine} has no event {event}"
-    return numbers[0]
-
-
 def assert_one_at_a_time(outages):
     assert all(earlier_end < later_start for (_, earlier_end), (later_start, _) in pairwise(sorted(outages))), outages
-
-
-def assert_retired(entries, machine):
-    drained, deleted = when(entries, machine, "node-cordoned"), when(entries, machine, "deleted")
-    assert drained < when(entries, machine, "reset") < deleted
-    if machine.startswith("cp-"):
-        assert drained < when(entries, machine, "etcd-left") < deleted
-
-
-def assert_replaced(entries, old, new):
-    assert_retired(entries, old)
-    assert when(entries, new, "registered") < when(entries, old, "node-cordoned")
-    assert when(entries, old, "reset") < when(entries, new, "configuration")
-    assert when(entries, new, "kubelet-joined") < when(entries, old, "deleted")
-    if old.startswith("cp-"):
-        assert when(entries, old, "etcd-left") < when(entries, new, "etcd-voting") < when(entries, old, "deleted")
-
-
-def assert_healthy(lab):
-    """Assert that each node runs on one machine, that there is no other machine, and that nothing went wrong."""
-    nodes = {name for name, settings in lab.config["own:machines"].items() if "retired" not in settings}
-    assert lab.members().keys() == nodes and len(lab.machines()) == len(nodes)
-    assert lab.journal("violation") == lab.journal("pods-killed") == []
 
 
 @pytest.mark.skipif(not KUBECTL, reason="needs kubectl")

@@ -120,12 +120,42 @@ def test_patch_can_have_its_own_token_for_the_vip(plan_with, contract, patch):
     assert blocking(plan) == [] and [*plan.secrets] == ["own"]
 
 
+def test_vip_of_a_patch_needs_the_clouds_key_too(plan_with):
+    cluster = private_cluster("hcloud", "v1.13", **VIP)
+    cluster["nodes"][0]["customLinks"] = True
+    patch = "machine: {network: {interfaces: [{interface: eth1, dhcp: true, vip: {ip: 10.0.1.5}}]}}"
+    (error,) = blocking(plan_with(cluster, patch))
+    assert "cannot work on hcloud" in error and "give it `hcloud`" in error
+
+
+def test_public_address_behind_nat_is_rejected_beside_a_private_network():
+    cluster = private_cluster("aws") | {"network": {"nodes": ["10.0.1.0/24", "203.0.113.0/24"]}}
+    cluster["nodes"][1]["address"] = "203.0.113.17"
+    (error,) = blocking(make_plan(cluster, patches=ROOT / "patches"))
+    assert error.startswith("nodes[1].address: 203.0.113.17 is public")
+
+
+@CONTRACTS
+def test_platform_can_name_the_nodes(tmp_path, contract):
+    """The steps of the manual for AWS's cloud controller manager."""
+    cluster = private_cluster("aws", contract) | {"waivers": [{"check": "unapplied-hostname", "reason": "AWS"}]}
+    (tmp_path / "talos-stacks.json").write_text("{}")
+    (folder := tmp_path / "patches/all").mkdir(parents=True)
+    (folder / "10-hostname.yaml.j2.disabled").touch()
+    document = "{ apiVersion: v1alpha1, kind: KubeNodeConfig, registerWithFQDN: true }"
+    field = "machine: { kubelet: { registerWithFQDN: true } }"
+    (folder / "70-fqdn.yaml").write_text(field if contract == "v1.13" else document)
+    plan = make_plan(cluster, patches=tmp_path / "patches")
+    config = first_config(plan)
+    assert blocking(plan) == [] and not config.hostname and config.find("machine", "kubelet", "registerWithFQDN")
+
+
 def test_public_address_is_rejected_only_behind_nat():
     for platform, traits in TALOS_PLATFORMS.items():
         if not traits.boots_iso:
             errors = blocking(make_plan(cloud_cluster(platform), patches=ROOT / "patches"))
             assert len(errors) == 2 * (platform in ("alibabacloud", "aws", "azure", "gcp", "oracle")), errors
-            assert all("address: " in error and "use the machine's private address" in error for error in errors)
+            assert all("address: " in error and "make it the node's publicAddress" in error for error in errors)
     assert blocking(make_plan(private_cluster("aws"), patches=ROOT / "patches")) == []
 
 

@@ -1,53 +1,66 @@
-"""A Talos cluster on Hetzner Cloud. This program has run only under mocks, never at Hetzner."""
+"""A Talos cluster in a private network of Hetzner Cloud. This program has run only under mocks, never at Hetzner."""
 
 import pulumi
 import pulumi_hcloud as hcloud
 
 from talos_stacks import BootImages, BootImagesArgs, Cluster, ClusterArgs, machine_options
 
+NODE_NETWORK, API_ADDRESS = "10.0.1.0/24", "10.0.1.250"
 config = pulumi.Config()
 settings = {
     "name": "hetzner",
     "versions": {"talos": "v1.15.0", "kubernetes": "v1.36.8", "contract": "v1.15"},
     "platform": {"kind": "bare-metal", "talosPlatform": "hcloud"},
-    "network": {"nodes": "auto"},
+    "network": {"nodes": NODE_NETWORK},
+    "apiServer": {"loadBalancers": [API_ADDRESS]},
 }
 images = BootImages("images", BootImagesArgs.from_topology(settings))
 pulumi.export("imageUrl", images.url())  # `pulumi preview` shows it. Make the snapshot from it.
 
-roles = {f"cp-{number}": "controlplane" for number in (1, 2, 3)}
-roles |= {f"worker-{number + 1}": "worker" for number in range(config.get_int("workers", 2))}
-ips = {name: hcloud.PrimaryIp(name, type="ipv4", location="fsn1", auto_delete=False) for name in roles}
+network_id = hcloud.Network("nodes", ip_range="10.0.0.0/16").id.apply(int)
+subnet = hcloud.NetworkSubnet(
+    "nodes", network_id=network_id, type="cloud", network_zone="eu-central", ip_range=NODE_NETWORK
+)
 
 api = hcloud.LoadBalancer("api", load_balancer_type="lb11", location="fsn1")
+attachment = hcloud.LoadBalancerNetwork("api", load_balancer_id=api.id.apply(int), subnet_id=subnet.id, ip=API_ADDRESS)
 hcloud.LoadBalancerService("api", load_balancer_id=api.id, protocol="tcp", listen_port=6443, destination_port=6443)
 hcloud.LoadBalancerTarget(
-    "api", load_balancer_id=api.id.apply(int), type="label_selector", label_selector="talos-role=controlplane"
+    "api",
+    load_balancer_id=attachment.load_balancer_id,
+    type="label_selector",
+    label_selector="talos-role=controlplane",
+    use_private_ip=True,
 )
 
 # A new machine accepts a config from anyone, so it is behind the firewall from its first boot.
-own = [pulumi.Output.concat(address, "/32") for address in (api.ipv4, *(ip.ip_address for ip in ips.values()))]
-sources: list[pulumi.Input[str]] = [config.require("adminNetwork"), *own]
-rules = [hcloud.FirewallRuleArgs(direction="in", protocol=it, port="any", source_ips=sources) for it in ("tcp", "udp")]
-firewall = hcloud.Firewall("nodes", rules=rules)
+admin = [config.require("adminNetwork")]
+firewall = hcloud.Firewall(
+    "nodes", rules=[{"direction": "in", "protocol": "tcp", "port": "50000", "source_ips": admin}]
+)
 
+private = {f"cp-{number}": f"10.0.1.{10 + number}" for number in (1, 2, 3)}
+private |= {f"worker-{number + 1}": f"10.0.1.{21 + number}" for number in range(config.get_int("workers", 2))}
 nodes = []
-for name, role in roles.items():
+for name, address in private.items():
+    role = "controlplane" if name.startswith("cp-") else "worker"
     server = hcloud.Server(
         name,
         server_type="cx23",
         location="fsn1",
         image=config.get("snapshot"),
         labels={"talos-role": role},
-        public_nets=[{"ipv4_enabled": True, "ipv4": ips[name].id.apply(int), "ipv6_enabled": False}],
+        networks=[{"network_id": subnet.network_id, "ip": address, "alias_ips": []}],
+        public_nets=[{"ipv4_enabled": True, "ipv6_enabled": False}],
         firewall_ids=[firewall.id.apply(int)],
         # A new snapshot is only for new machines. A replacement needs the address of the old machine.
         opts=machine_options(pulumi.ResourceOptions(ignore_changes=["image"], delete_before_replace=True)),
     )
+    addresses = {"address": address, "publicAddress": server.ipv4_address}
     is_retired = name in config.get_object("retire", [])
-    nodes.append({"name": name, "role": role, "address": ips[name].ip_address, "machine": server, "retire": is_retired})
+    nodes.append({"name": name, "role": role, **addresses, "machine": server, "retire": is_retired})
 
-topology = {**settings, "endpoint": pulumi.Output.concat("https://", api.ipv4, ":6443"), "nodes": nodes}
-cluster = Cluster("main", ClusterArgs(topology, images=images))
+access = {"kubernetesUrl": pulumi.Output.concat("https://", api.ipv4, ":6443")}
+cluster = Cluster("main", ClusterArgs({**settings, "remoteAccess": access, "nodes": nodes}, images=images))
 pulumi.export("kubeconfig", cluster.kubeconfig)
 pulumi.export("talosconfig", cluster.talosconfig)

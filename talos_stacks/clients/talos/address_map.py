@@ -1,4 +1,4 @@
-"""How this process reaches the nodes: directly, through port forwards, or through Talos endpoints that proxy.
+"""How this process reaches the nodes: at their own or public addresses, through port forwards, or through proxies.
 
 The map is global to the process, like a routing table: every connection to a node goes through it.
 """
@@ -27,6 +27,7 @@ class Proxies:
 @dataclass
 class _Table:
     forwards: dict[str, str] = field(default_factory=dict)
+    public: dict[str, str] = field(default_factory=dict)
     proxies: Proxies = field(default_factory=Proxies)
     direct: set[str] = field(default_factory=set)
     """The addresses that have accepted a connection from this process."""
@@ -39,14 +40,18 @@ class _Table:
 _table = _Table()
 
 
-def use(endpoints: Mapping[str, str], proxies: Proxies = Proxies()) -> None:
-    """Replace the map. ``endpoints`` has the port forwards, from ``address:port`` to ``host:port``."""
+def use(endpoints: Mapping[str, str], proxies: Proxies = Proxies(), public: Mapping[str, str] = frozendict()) -> None:
+    """Replace the map.
+
+    ``endpoints`` has the port forwards, from ``address:port`` to ``host:port``. ``public`` has the public address that
+    leads to all ports of an address, and so counts as its direct route.
+    """
     before = _table.proxies
     is_same_stack = before.talos == proxies.talos and set(before.control_planes) <= set(proxies.control_planes)
     if not is_same_stack:
         _table.direct.clear()
         _table.proxied.clear()
-    _table.forwards, _table.proxies = dict(endpoints), proxies
+    _table.forwards, _table.proxies, _table.public = dict(endpoints), proxies, dict(public)
 
 
 def use_route_hint(hint: str) -> None:
@@ -61,6 +66,15 @@ def route_hint(address: str) -> str:
 
 def in_use() -> dict[str, str]:
     return dict(_table.forwards)
+
+
+def public_in_use() -> dict[str, str]:
+    return dict(_table.public)
+
+
+def direct_host(address: str) -> str:
+    """Return the host at which the direct route to an address ends."""
+    return _table.public.get(address, address)
 
 
 def proxies_in_use() -> Proxies:
@@ -83,7 +97,8 @@ def talos_endpoints(address: str, port: int) -> list[str]:
         return []
     endpoints = _table.proxies.talos
     if not endpoints and address not in _table.direct:
-        endpoints = [format_host_port(peer, port) for peer in _table.proxies.control_planes if peer != address]
+        peers = (direct_host(peer) for peer in _table.proxies.control_planes if peer != address)
+        endpoints = [format_host_port(peer, port) for peer in peers]
     return sorted(endpoints, key=lambda endpoint: endpoint != _table.last_endpoint)
 
 
@@ -111,16 +126,17 @@ def shared_api_server(address: str, port: int) -> tuple[str, int] | None:
 
 
 def is_named_by_stack(host: str) -> bool:
-    """Return whether a host is that of one of the stack's Talos endpoints, or of its Kubernetes URL."""
+    """Return whether a host is a public address, or that of one of the stack's Talos endpoints or Kubernetes URL."""
     named = (*_table.proxies.talos, _table.proxies.kubernetes)
-    return any(split_host_port(server)[0].lower() == host.lower() for server in named if server)
+    hosts = (*(split_host_port(server)[0] for server in named if server), *_table.public.values())
+    return host.lower() in map(str.lower, hosts)
 
 
 def resolve(address: str, port: int) -> tuple[str, int]:
     """Return the host and the port to connect to."""
     if forward := lookup(address, port):
         return split_host_port(forward)
-    return shared_api_server(address, port) or (address, port)
+    return shared_api_server(address, port) or (direct_host(address), port)
 
 
 def format_host_port(host: str, port: int) -> str:

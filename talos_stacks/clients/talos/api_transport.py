@@ -9,7 +9,7 @@ from talos_stacks.clients.talos import address_map, tls
 
 
 class ApiTransport(httpx.AsyncHTTPTransport):
-    """Verifies a host from ``remoteAccess`` as an API server of the cluster, until an update has added its name."""
+    """Verifies a host that the stack names as an API server of the cluster, until an update has added its name."""
 
     @override
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:

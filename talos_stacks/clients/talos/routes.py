@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import override
 
 from google.protobuf.empty_pb2 import Empty
+from grpclib.config import Configuration
 from grpclib.events import SendRequest, listen
 from grpclib.exceptions import GRPCError
 from grpclib.protocol import H2Protocol
@@ -59,13 +60,14 @@ class RouteSearch:
     def __init__(self, node: str, address: str, port: int, context: ssl.SSLContext) -> None:
         """``node`` is the node's name in messages."""
         self._node, self._address, self._context = node, address, context
-        self._own = address_map.format_host_port(address, port)
+        host = address_map.direct_host(address)
+        self._own, direct = (address_map.format_host_port(name, port) for name in (address, host))
         self._is_fallback = not address_map.proxies_in_use().talos
         self._was_proxied = address_map.is_proxied(address)
         endpoints = address_map.talos_endpoints(address, port)
-        self.direct = Route("", Channel.to(address, port, context))
-        self._proxied = [Route(name, self._channel_to(name)) for name in endpoints if name != self._own]
-        is_direct_first = (self._is_fallback and not self._was_proxied) or self._own in endpoints
+        self.direct = Route("", Channel.to(host, port, context, server_name=address))
+        self._proxied = [Route(name, self._channel_to(name)) for name in endpoints if name != direct]
+        is_direct_first = (self._is_fallback and not self._was_proxied) or direct in endpoints
         self._routes = [self.direct, *self._proxied] if is_direct_first else [*self._proxied, self.direct]
 
     async def run(self) -> Route:
@@ -221,7 +223,10 @@ class RoutedChannel(Channel):
 
     def __init__(self, node: str, address: str, port: int, context: ssl.SSLContext, *, may_proxy: bool) -> None:
         """``node`` is the node's name in messages."""
-        super().__init__(*address_map.resolve(address, port), ssl=context, status_details_codec=NoDetails())
+        # A node's certificate always has its own address, and gets a public one only with the next config.
+        config = Configuration(ssl_target_name_override=None if address_map.lookup(address, port) else address)
+        target = address_map.resolve(address, port)
+        super().__init__(*target, ssl=context, status_details_codec=NoDetails(), config=config)
         self._node, self._target, self._context, self._may_proxy = node, (address, port), context, may_proxy
         self.endpoint = ""
         """The endpoint of the latest connection; empty if it was direct."""

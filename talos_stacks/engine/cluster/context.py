@@ -178,7 +178,7 @@ def _compare_with_state(context: ClusterContext, deployed: DeployedState) -> Clu
     differences = list(compare(topology, deployed))
     if differences:
         addresses = [ip_address(address) for address in deployed.locations.values() if address]
-        use_routes(topology, addresses, [member.address for member in context.members])
+        use_routes(topology, addresses, [member.address for member in context.members], deployed.resources)
     arrived = run_async(lambda: _find_arrived(context, deployed))
     name = _other_cluster_name(context, deployed)
     problems = []

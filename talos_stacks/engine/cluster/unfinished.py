@@ -25,7 +25,7 @@ def with_unfinished_work(deployed: DeployedState, topology: Topology, report: Re
     """Return the state with what that update has done. With ``report``, wait for its nodes. Raises CliError."""
     if not deployed.begun.targets:
         return deployed
-    use_routes(topology)
+    use_routes(topology, state=deployed.resources)
     return run_async(lambda: catch_up(deployed, topology, deployed.credentials, report))
 
 
@@ -33,7 +33,7 @@ def find_open_records(deployed: DeployedState, topology: Topology) -> list[OpenR
     """Return the records on the Nodes. The caller opens a gateway's ports. Raises CliError."""
     if not deployed.kubeconfig:
         return []
-    use_routes(topology)
+    use_routes(topology, state=deployed.resources)
     changed = deployed.changed
     return run_async(lambda: read_deployed_records(topology, deployed.addresses, deployed.credentials, changed))
 

@@ -162,7 +162,7 @@ def _check_cluster(engine: Engine, resources: StateIndex) -> CheckedDestroy:
     checks.reject_migration(topology)
     deployed = checks.require_own_cluster(stack, topology, resources)
     if topology:
-        use_routes(topology)
+        use_routes(topology, state=resources)
     warnings += _check_machines(stack, topology, resources)
     resets = require_resets(stack, topology, resources, deployed, warnings.append)
     ports = SharedPorts()

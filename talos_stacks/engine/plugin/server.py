@@ -40,6 +40,7 @@ lazy from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 lazy from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 lazy from talos_stacks.machinery.clients import certificate_expiry
 lazy from talos_stacks.platforms.proxmox.guests import GUARD_VMS, LeavingVms
+lazy from talos_stacks.state.public_addresses import PUBLIC_ADDRESSES
 
 Properties = Mapping[str, PropertyValue]
 _SECRET_OUTPUTS = ("drift",)
@@ -143,9 +144,10 @@ class Plugin(sdk.Provider):
         add_credentials(config)
         add_secrets([config.get(_CLOUD) or ""])
         self._keys = {name: config[name] for name in _KEYS if config.get(name)}
+        routes = (_ADDRESS_MAP, _REMOTE_ACCESS, PUBLIC_ADDRESSES)
         self._credentials = {
             name: config[name]
-            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, _ADDRESS_MAP, _REMOTE_ACCESS, _HEALTH_CHECKS, REMOVAL)
+            for name in (*_CREDENTIALS, *_KUBEADM, _CLOUD, *routes, _HEALTH_CHECKS, REMOVAL)
             if config.get(name)
         }
         return sdk.ConfigureResponse(supports_preview=True)
@@ -283,7 +285,8 @@ class Plugin(sdk.Provider):
     def _use_routes(self) -> None:
         named = json.loads(self._credentials.get(_REMOTE_ACCESS, "{}"))
         proxies = address_map.Proxies(tuple(self._control_planes), **named)
-        address_map.use(json.loads(self._credentials.get(_ADDRESS_MAP, "{}")), proxies)
+        forwards, public = (json.loads(self._credentials.get(key, "{}")) for key in (_ADDRESS_MAP, PUBLIC_ADDRESSES))
+        address_map.use(forwards, proxies, public)
 
     def _call(self, urn: str) -> Call:
         self._use_routes()

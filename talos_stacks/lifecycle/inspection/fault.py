@@ -22,8 +22,8 @@ class Fault:
     """False if the fault is only a warning: the check is inconclusive, or the preview has announced it."""
     is_pending: bool = field(default=False, compare=False)
     """Talos may still be working on it, for example by formatting a large disk."""
-    destroys_data: bool = field(default=False, compare=False)
-    """Only a waiver that names both the node and the subject accepts it."""
+    needs_exact_waiver: bool = field(default=False, compare=False)
+    """It can destroy data or cut a node off, so only a waiver with both the node and the subject accepts it."""
 
     @override
     def __str__(self) -> str:
@@ -40,7 +40,7 @@ def without_waived(topology: Topology, node: Node, faults: Iterable[Fault]) -> l
     scopes = {(waiver.node, waiver.value) for waiver in waivers}
 
     def is_waived(fault: Fault) -> bool:
-        if fault.destroys_data:
+        if fault.needs_exact_waiver:
             return (node.name, fault.subject) in scopes
         return any(name in (None, node.name) and subject in (None, fault.subject) for name, subject in scopes)
 

@@ -4,7 +4,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from talos_stacks.clients.talos import Client, Code, TalosError
-from talos_stacks.clients.talos.hardware import MBR, Hardware, is_drive, is_physical, read_hardware, read_security_state
+from talos_stacks.clients.talos.hardware import (
+    MBR,
+    Hardware,
+    is_drive,
+    is_physical,
+    read_addresses,
+    read_hardware,
+    read_security_state,
+)
 from talos_stacks.findings import join_names
 from talos_stacks.lifecycle.inspection.disks import (
     INSTALL_DISK,
@@ -19,6 +27,7 @@ from talos_stacks.lifecycle.inspection.talos_platform import platform_faults
 from talos_stacks.machineconfig.checks.waivers import NODE_FAULT
 from talos_stacks.machineconfig.disk_settings import install_disk, volume_settings
 from talos_stacks.machineconfig.link_settings import link_settings
+from talos_stacks.machineconfig.network_changes import has_static_address
 from talos_stacks.machinery import Configuration, parse_configuration
 from talos_stacks.machinery.releases.talos_features import rejects_used_install_disk
 from talos_stacks.topology import Node, Topology
@@ -60,7 +69,7 @@ def data_fault(
         return Fault(DISK_DATA, problem, "it is taken for the system disk of the kubeadm node", path, blocks=False)
     waiver = f"{{ check: {NODE_FAULT}, node: {node}, value: {DISK_DATA}, reason: not needed }}"
     hint = f"select another disk, or to erase this one, add to waivers: {waiver}"
-    return Fault(DISK_DATA, problem, hint, path, destroys_data=True)
+    return Fault(DISK_DATA, problem, hint, path, needs_exact_waiver=True)
 
 
 def _has_boot_partition(hardware: Hardware, path: str) -> bool:
@@ -190,11 +199,23 @@ async def check_fit(
             problem = "is missing, but the machine has booted an ISO or from the network, and has no system disk"
             faults.append(Fault(INSTALL_DISK, problem, "select the disk to erase, or boot the platform's disk image"))
     faults += () if applied else await platform_faults(client, topology, node)
+    faults += () if applied else await _address_faults(client, node, config)
     is_explained = "no disks matched" in rejection and any(fault.subject == INSTALL_DISK for fault in faults)
     if rejection and not is_explained:
         hint = "correct the patch, or boot the machine with the Talos version of the stack"
         faults.append(Fault(REJECTED, f"Talos rejects it: {rejection}", hint))
     return Fit(without_waived(topology, node, [*faults, *sealing]), hardware)
+
+
+async def _address_faults(client: Client, node: Node, config: str) -> list[Fault]:
+    """An answer at a public address does not show that the machine has the one for etcd and the kubelet."""
+    if node.reached_at == node.address or has_static_address(parse_configuration(config), str(node.address)):
+        return []
+    found = {text.partition("/")[0] for link, text in await read_addresses(client) if text and link != "lo"}
+    if str(node.address) in found:
+        return []
+    problem = f"the machine at {node.reached_at} does not have {node.address}, only {join_names(sorted(found))}"
+    return [Fault("address", problem, "attach the machine to the node network, or correct the two addresses")]
 
 
 def seals_tpm_key(topology: Topology, node: Node, config: str) -> bool:

@@ -18,8 +18,12 @@ async def platform_faults(client: Client, topology: Topology, node: Node) -> lis
     if not wanted or not topology.installs(node):
         return []
     running = await read_platform(client)
-    if running == wanted or running not in TALOS_PLATFORMS:  # A container has no installer.
+    if running in (wanted, "container"):  # A container has no installer.
         return []
+    if not running:
+        hint = f"check that `talosctl get platformmetadata` shows {wanted} before the first upgrade"
+        return [Fault("talosPlatform", "the machine does not report its platform", hint, blocks=False)]
     problem = f"the machine runs the platform {running}, and may have no network after {wanted}-installer"
-    hint = f"set platform.talosPlatform to {running}, or images.{node.image}.installerName to {running}-installer"
-    return [Fault("talosPlatform", problem, hint)]
+    hint = f"images.{node.image}.installerName to {running}-installer"
+    hint = f"set platform.talosPlatform to {running}, or {hint}" if running in TALOS_PLATFORMS else f"set {hint}"
+    return [Fault("talosPlatform", problem, hint, needs_exact_waiver=True)]

@@ -97,7 +97,7 @@ def _neighbors(machine: Addressable, others: Sequence[Node], topology: Topology)
 async def _probe(address: str) -> PortState:
     try:
         async with asyncio.timeout(_TIMEOUT):
-            _, writer = await asyncio.open_connection(address, TALOS_API_PORT)
+            _, writer = await asyncio.open_connection(address_map.direct_host(address), TALOS_API_PORT)
     except ConnectionRefusedError:
         return PortState.REFUSED
     except OSError as error:
@@ -147,18 +147,21 @@ def check_route_to_new_machines(topology: Topology) -> Finding | None:
     if topology.platform.port_forward_mode:
         return None
     for node in topology.nodes:
-        if not topology.unknown.is_in(node.address) and (problem := _describe_route(topology, node)):
+        if not topology.unknown.is_in(node.reached_at) and (problem := _describe_route(topology, node)):
             message = (
                 f"{problem}; unless a router or VPN leads there, the update cannot configure {node.name}, and fails"
                 " after its machines have started"
             )
+            if node.reached_at != node.address:
+                path = (*topology.place_of(node), "publicAddress")
+                return Finding.at(path, node.reached_at, message, "use an address that this computer reaches")
             network = topology.network.network_of(node.address) or node.address
             return Finding.at(("network", "nodes"), network, message, topology.platform.route_hint)
     return None
 
 
 def _describe_route(topology: Topology, node: Node) -> str:
-    source = source_address(node.address)
+    source = source_address(node.reached_at)
     if source is None:
         return "has no route from this computer"
     network = topology.network.network_of(node.address)

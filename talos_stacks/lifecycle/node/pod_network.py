@@ -1,4 +1,4 @@
-"""The gates for the pod network: of nodes that have joined, and of a node whose firewall changes.
+"""The gates for the pod network: of a new cluster, of nodes that have joined, and of a node whose firewall changes.
 
 A Node is ready as soon as it has a CNI config, and a pod is ready if its own kubelet reaches it. Neither shows that the
 CNI can create a pod, or that traffic passes between nodes.
@@ -31,6 +31,7 @@ from talos_stacks.lifecycle.node.kubernetes_node import client_if_ready, poll_ap
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.baseline import gather_few
 from talos_stacks.lifecycle.workload.spec import SKIP
+from talos_stacks.machineconfig.ingress import FLANNEL_PORT
 
 
 @dataclass(frozen=True)
@@ -125,6 +126,10 @@ _PORTS_HINT = (
     "see the CNI's pods on both nodes, and check that network.cniPorts and the firewalls or security groups of the old"
     " machines admit the CNI's traffic"
 )
+_TUNNEL_HINT = (
+    f"check that every firewall between the nodes admits UDP port {FLANNEL_PORT}, and that Flannel's log names a link"
+    " in the node network"
+)
 
 
 async def wait_for_pod_network(
@@ -133,16 +138,19 @@ async def wait_for_pod_network(
     client_pool: ClientPool,
     wait_options: WaitOptions,
     consequence: str,
+    *,
+    is_new_cluster: bool = False,
 ) -> None:
     """Wait for the pod network of nodes whose Nodes are ready. Raises NotReady, whose hint ends with ``consequence``.
 
     If the cluster does not allow the check, warn.
     """
     probe, subject = PodProbe(joined, control_planes, client_pool), joined[-1]
+    judge = _check_new_cluster if is_new_cluster else _check_joined
     unchecked = f"{label(subject)}: {_UNCHECKED}"
 
     async def check(api: Client) -> Unmet | None:
-        answer = await retry_unknown(partial(_check_joined, probe, api), wait_options)
+        answer = await retry_unknown(partial(judge, probe, api), wait_options)
         unmet = assume(answer, None, wait_options.report, unchecked)
         return unmet and Unmet(unmet.seen, f"{unmet.hint}; {consequence}", _WAITING_FOR)
 
@@ -216,14 +224,31 @@ class PodNetworkWatch:
         return None if repeated else Unknown("no API server answers", "", _WAITING_FOR)
 
 
-async def _check_joined(probe: PodProbe, api: Client) -> Unmet | None:
-    """Return an Unknown if the result proves nothing."""
+async def _place_pods(probe: PodProbe, api: Client) -> Unmet | None:
     await probe.place(api)
     for node, pod in probe.pods:
         if node in probe.subjects and not pods.address_of(pod) and not pods.rejection(pod):
             reason = masked_line(await last_warning(api, pod), _MAX_MESSAGE)
             seen = f"a pod on {node.name} gets no address" + (f" ({reason})" if reason else "")
             return Unmet(seen, "see the CNI's pod on that node")
+    return None
+
+
+async def _check_new_cluster(probe: PodProbe, api: Client) -> Unmet | None:
+    """An API server that reaches the pod on its own node must reach all. Return an Unknown if none reaches any."""
+    if unmet := await _place_pods(probe, api):
+        return unmet
+    connections = await probe.connect()
+    able = {each.server for each in connections if not each.failure}
+    if fault := next((each for each in connections if each.failure and each.server in able), None):
+        return Unmet(str(fault), _TUNNEL_HINT)
+    return None if any(each.crosses_nodes for each in connections) else probe.explain(connections)
+
+
+async def _check_joined(probe: PodProbe, api: Client) -> Unmet | None:
+    """Return an Unknown if the result proves nothing."""
+    if unmet := await _place_pods(probe, api):
+        return unmet
     connections = await probe.connect()
     if not any(each.crosses_nodes for each in connections):  # A network policy may forbid all of them.
         return probe.explain(connections)

@@ -8,9 +8,11 @@ from typing import Any
 
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.lifecycle.node.spec import NodeRef
+from talos_stacks.state import StateIndex
 from talos_stacks.topology import KubeadmNode, Node, Topology, port_forwards
 lazy from talos_stacks.clients.talos import address_map
 lazy from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, PRESET_NAMES, Check, HealthChecks, WorkloadCheck
+lazy from talos_stacks.state.public_addresses import with_leaving_machines
 
 ControlPlanes = Iterable[Node | KubeadmNode | NodeRef]
 
@@ -76,10 +78,16 @@ def outage_fields(topology: Topology, node: Node, control_planes: ControlPlanes)
     }
 
 
-def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = (), members: Sequence[str] = ()) -> None:
+def use_routes(
+    topology: Topology,
+    left: Iterable[IPv4Address | IPv6Address] = (),
+    members: Sequence[str] = (),
+    state: StateIndex | None = None,
+) -> None:
     """Fill the address map.
 
     ``left`` has the addresses of nodes that are only in the state, and ``members`` those of deployed control planes.
+    ``state`` adds the public addresses of machines that have yet to leave.
     """
     access, nodes = topology.remote_access, (*topology.nodes, *topology.retiring)
     desired = [str(node.address) for node in nodes if node.is_controlplane]
@@ -90,22 +98,27 @@ def use_routes(topology: Topology, left: Iterable[IPv4Address | IPv6Address] = (
         kubernetes=url.host_port if url and not is_invented(url) else "",
     )
     forwards = port_forwards.forwarded_addresses(topology, left)
-    address_map.use({source: target for source, target in forwards.items() if not is_invented(target)}, proxies)
+    public = {own: other for own, other in topology.public_addresses.items() if not is_invented(f"{own} {other}")}
+    address_map.use(
+        {source: target for source, target in forwards.items() if not is_invented(target)},
+        proxies,
+        with_leaving_machines(public, [str(node.address) for node in nodes], state) if state else public,
+    )
 
 
 def talos_servers(topology: Topology) -> list[str]:
     """Return the ``host:port`` of the Talos API of each node, and the stack's Talos endpoints."""
-    nodes = [address_map.format_host_port(str(node.address), TALOS_API_PORT) for node in topology.nodes]
+    nodes = [address_map.format_host_port(str(node.reached_at), TALOS_API_PORT) for node in topology.nodes]
     return [*nodes, *(endpoint.host_port for endpoint in topology.remote_access.talos_endpoints)]
 
 
 @contextmanager
 def routes_during_moves(topology: Topology, old_addresses: Mapping[str, str]) -> Iterator[None]:
     """Also know the control planes that move by their old addresses, as proxies and as API servers."""
-    forwards, proxies = address_map.in_use(), address_map.proxies_in_use()
+    forwards, proxies, public = address_map.in_use(), address_map.proxies_in_use(), address_map.public_in_use()
     old = [old_addresses[node.name] for node in topology.controlplanes if node.name in old_addresses]
-    address_map.use(forwards, replace(proxies, control_planes=[*proxies.control_planes, *old]))
+    address_map.use(forwards, replace(proxies, control_planes=[*proxies.control_planes, *old]), public)
     try:
         yield
     finally:
-        address_map.use(forwards, proxies)
+        address_map.use(forwards, proxies, public)

@@ -1,4 +1,4 @@
-"""The last gate of a new cluster: its Nodes can run workloads, and its endpoint answers.
+"""The last gate of a new cluster: its Nodes can run workloads, its endpoint answers, and its pods reach each other.
 
 It waits only for what the stack installs. A CNI or a cloud controller manager that the user installs later needs the
 kubeconfig, which this gate holds back.
@@ -18,6 +18,8 @@ from talos_stacks.lifecycle.health.conditions import Condition
 from talos_stacks.lifecycle.health.polling import NO_RETRY, WaitOptions, poll_until, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
+from talos_stacks.lifecycle.node.pod_network import wait_for_pod_network
+from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.workload.spec import SKIP, is_skipped
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.topology import Node, Topology
@@ -34,13 +36,34 @@ _MAX_NAMES = 5
 async def wait_until_usable(
     topology: Topology, credentials: Credentials, wait_options: WaitOptions, unlisted: Sequence[Object] = ()
 ) -> None:
-    """Wait for the Nodes, and then for the endpoint. Raises NotReady, which names the pods that fail.
+    """Wait for the Nodes, the endpoint and Flannel's pod network. Raises NotReady, which names the pods that fail.
 
     ``unlisted`` has the stack's objects that are in none of Talos's manifests.
     """
+    found = await _wait_for_nodes(topology, credentials, wait_options, unlisted)
+    probed = _nodes_to_probe(topology, found)
+    if topology.network.cni == "flannel" and topology.rollout.workload_check.enabled and len(probed) > 1:
+        servers, consequence = [*map(NodeRef.of, topology.controlplanes)], f"{_NO_KUBECONFIG}; fix the cause, {_RESUME}"
+        async with wait_options.client_pool(credentials) as client_pool:
+            await wait_for_pod_network(probed, servers, client_pool, wait_options, consequence, is_new_cluster=True)
+
+
+def _nodes_to_probe(topology: Topology, found: Mapping[str, nodes.Node]) -> list[NodeRef]:
+    """Return the working control planes, and one working node of each other role in each zone."""
+    chosen: dict[object, NodeRef] = {}
+    for node in topology.nodes:
+        if (own := found.get(node.name)) and own.ready and own.is_initialized:
+            chosen.setdefault(node.name if node.is_controlplane else (node.role, node.zone), NodeRef.of(node))
+    return list(chosen.values())
+
+
+async def _wait_for_nodes(
+    topology: Topology, credentials: Credentials, wait_options: WaitOptions, unlisted: Sequence[Object] = ()
+) -> Mapping[str, nodes.Node]:
+    """Wait for the Nodes, and then for the endpoint. Return the Nodes by machine name."""
     if is_skipped():
         warn(wait_options.report, f"not waiting for the Nodes or the endpoint, because {SKIP} is set")
-        return
+        return {}
     async with wait_options.client_pool(credentials) as client_pool:
         gate = _NodeGate(topology, client_pool, unlisted)
         found = await poll_api(client_pool, topology.controlplanes, topology.controlplanes[0], wait_options, gate.poll)
@@ -51,11 +74,12 @@ async def wait_until_usable(
                 f" {join_names(uninitialized, limit=_MAX_NAMES)}",
             )
         await _check_endpoint(topology, client_pool, wait_options, can_run_pods=gate.expects_pods)
+    return found
 
 
 async def warn_unless_usable(topology: Topology, credentials: Credentials, wait_options: WaitOptions) -> None:
     try:
-        await wait_until_usable(topology, credentials, replace(wait_options, backoff=NO_RETRY))
+        await _wait_for_nodes(topology, credentials, replace(wait_options, backoff=NO_RETRY))
     except NotReady as error:
         warn(wait_options.report, str(error))
 
@@ -209,7 +233,8 @@ def _is_in_reach(topology: Topology) -> bool:
     if endpoint.address is None and topology.bootstrap.address.is_loopback:  # No public name leads there.
         return False
     address = str(topology.bootstrap.address)
-    return not address_map.is_proxied(address) and not address_map.lookup(address, KUBERNETES_API_PORT)
+    is_forwarded = address_map.lookup(address, KUBERNETES_API_PORT) or address in topology.public_addresses
+    return not (is_forwarded or address_map.is_proxied(address))
 
 
 def _endpoint_hint(topology: Topology) -> str:

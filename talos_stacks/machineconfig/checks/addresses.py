@@ -18,14 +18,13 @@ from talos_stacks.machineconfig.paths import MAIN, all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery.values import get
 from talos_stacks.topology.rules.network import is_reserved_in
+from talos_stacks.topology.talos_platforms import TALOS_PLATFORMS, platform_of_installer
 
 _WITHOUT_UPLINK = ("DummyLinkConfig", "WireguardConfig", "VethConfig")
 _UPLINKS = (
     *("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "DHCPv4Config", "DHCPv6Config"),
     *VIRTUAL_KINDS,
 )
-_PLATFORM_INSTALLER = re.compile(r"/(?!metal-)[\w-]+-installer\b")
-"""The Image Factory's installer for a platform that can configure the network through its metadata."""
 _DEVICES = ("machine", "network", "interfaces", "*")
 _LINK_KINDS = ("LinkConfig", "BondConfig", "BridgeConfig", "VLANConfig", "VRFConfig", "WireguardConfig", *VIRTUAL_KINDS)
 _DHCP_KINDS = ("DHCPv4Config", "DHCPv6Config")
@@ -70,8 +69,8 @@ def _loss_finding(final: FinalConfig, loss: _Loss, consequence: str) -> Finding:
 
 
 def _has_platform_network(final: FinalConfig) -> bool:
-    is_metal = final.topology.platform.talos_platform == "metal"
-    return not is_metal or bool(_PLATFORM_INSTALLER.search(final.facts.installer))
+    platforms = (final.topology.platform.talos_platform, platform_of_installer(final.facts.installer))
+    return any(TALOS_PLATFORMS[name].sets_network for name in platforms if name)
 
 
 def _loss(final: FinalConfig) -> _Loss | None:

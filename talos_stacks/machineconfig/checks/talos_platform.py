@@ -5,8 +5,10 @@ from collections.abc import Iterator
 from talos_stacks.findings import NOTHING, Finding
 from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machineconfig.final_config import FinalConfig
-from talos_stacks.topology.addresses import PRIVATE_RANGES, overlap
-from talos_stacks.topology.talos_platforms import LAYER_2
+from talos_stacks.machineconfig.link_settings import INTERFACES
+from talos_stacks.machinery.values import get
+from talos_stacks.topology.addresses import is_private
+from talos_stacks.topology.talos_platforms import LAYER_2, VipKind
 
 
 def check_vip_can_move(final: FinalConfig) -> Iterator[Finding]:
@@ -15,11 +17,13 @@ def check_vip_can_move(final: FinalConfig) -> Iterator[Finding]:
     kind = platform.traits.vip
     if kind is LAYER_2:
         return
-    layer_2 = {document.name for document in final.configuration.of_kind(LAYER_2.document)}
+    working = set(_vips_of_kind(final, kind)) if kind else set()
     for vip in final.configuration.vips:
-        if kind is None or vip in layer_2:
+        if vip not in working:
             message = f"the VIP {vip} cannot work on {platform.talos_platform}, whose network moves no address by ARP"
-            hint = "set network.vip instead" if kind else "remove it, and set endpoint to a load balancer"
+            hint = "remove it, and set endpoint to a load balancer"
+            if kind:
+                hint = f"use network.vip without customLinks, or give it `{kind.field}` or a {kind.document}"
             is_own = vip in map(str, final.topology.network.vips)
             yield (
                 Finding.at(("network", "vip"), NOTHING, message, hint)
@@ -28,15 +32,22 @@ def check_vip_can_move(final: FinalConfig) -> Iterator[Finding]:
             )
 
 
+def _vips_of_kind(final: FinalConfig, kind: VipKind) -> Iterator[str]:
+    yield from (document.name for document in final.configuration.of_kind(kind.document))
+    for interface in final.configuration.find(*INTERFACES) or ():
+        for link in (interface, *(get(interface, "vlans") or ())):
+            if get(link, "vip", kind.field):
+                yield str(get(link, "vip", "ip"))
+
+
 def check_address_is_on_link(final: FinalConfig) -> Iterator[Finding]:
     """Reject a public IPv4 address for the kubelet, on a platform that translates it to a private one."""
-    topology = final.topology
-    if not topology.platform.traits.has_nat:
+    topology, address = final.topology, final.node.address
+    if not topology.platform.traits.has_nat or address.version != 4 or is_private(address):
         return
-    listed = map(parse_network, final.find("machine", "kubelet", "nodeIP", "validSubnets") or ())
-    subnets = [subnet for subnet in listed if subnet and subnet.version == 4]
-    if subnets and not any(overlap(subnet, private) for subnet in subnets for private in PRIVATE_RANGES):
+    subnets = map(parse_network, final.find("machine", "kubelet", "nodeIP", "validSubnets") or ())
+    if any(subnet and address in subnet for subnet in subnets):
         platform = topology.platform.talos_platform
-        message = f"{subnets[0]} is public, and on {platform} a public address is on none of the machine's links"
-        hint = "use the machine's private address, and set network.nodes to its network"
+        message = f"{address} is public, and on {platform} a public address is on none of the machine's links"
+        hint = "make it the node's publicAddress, and set `address` and network.nodes to the private network's"
         yield Finding.at((*topology.place_of(final.node), "address"), NOTHING, message, hint)

@@ -11,6 +11,7 @@ from talos_stacks.machineconfig.version_changes.table import SUMMARIES
 from talos_stacks.machinery.fields import v1alpha1_field_of
 from talos_stacks.topology import Topology, Waiver
 from talos_stacks.topology.claims import SHARED_WITH_STACK
+from talos_stacks.topology.talos_platforms import VIP_DOCUMENTS
 
 MANAGED_FIELD, TALOS_REJECTS, CONTRACT_FORMAT = "topology-owned", "talos-refuses", "form-of-contract"
 DECODING_CHECKS = frozenset(("key-twice", "patch-word", "unknown-key", "wrong-type"))
@@ -137,7 +138,7 @@ def _is_harmless(topology: Topology, finding: Finding) -> bool:
     if finding.check == "vip":  # the stack key is for a VIP that all control planes share
         if any(finding.value in map(str, node.every_address) for node in topology.nodes):
             return False
-        return not topology.network.vips or location.document.startswith("Layer2VIPConfig")  # a link can have several
+        return not topology.network.vips or location.document.startswith(VIP_DOCUMENTS)  # a link can have several
     if finding.check == "api-certificate":  # clients use the endpoint, whose name Talos adds
         return finding.value in map(str, topology.network.vips) and finding.value != topology.endpoint.host
     if finding.check == MANAGED_FIELD and field == ("machine", "install", "disk"):  # a selector takes precedence

@@ -289,9 +289,9 @@ class NodeFacts:
     def cert_sans(self) -> tuple[str, ...]:
         """The SANs of the node's Talos API certificate: the addresses that talosctl and talos-stacks use."""
         endpoints = self.topology.remote_access.talos_endpoints if self.node.is_controlplane else ()
-        peers = {address for node in self.topology.controlplanes for address in node.addresses}
+        peers = {address for node in self.topology.controlplanes for address in (*node.addresses, node.reached_at)}
         hosts = [endpoint.host for endpoint in endpoints if endpoint.address not in peers]
-        return _unique([*self.node.addresses, *self.topology.platform.gateway_addresses, *hosts])
+        return _unique([*self.node.addresses, self.node.reached_at, *self.topology.platform.gateway_addresses, *hosts])
 
     @property
     def api_server_cert_sans(self) -> tuple[str, ...]:
@@ -301,6 +301,8 @@ class NodeFacts:
         names = _unique([*network.vips, endpoint.host, *api_server.load_balancers, *gateways, *api_server.cert_sans])
         if url := self.topology.remote_access.kubernetes_url:
             names = _unique([*names, url.host])
+        if self.node.reached_at != self.node.address:
+            names = _unique([*names, self.node.reached_at])
         return tuple(name for name in names if self.hostname_is_a_document or name != endpoint.host)
 
     @cached_property

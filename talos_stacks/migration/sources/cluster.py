@@ -1,11 +1,14 @@
 """Read the machines of a running cluster."""
 
 import asyncio
+from collections.abc import Iterable
+from dataclasses import replace
 from ipaddress import IPv4Address
 
 from talos_stacks.clients.kubernetes import Client as KubernetesClient
 from talos_stacks.clients.kubernetes import KubernetesError, nodes
 from talos_stacks.clients.talos import Client, Credentials, address_map
+from talos_stacks.clients.talos.hardware import read_addresses
 from talos_stacks.core.errors import CliError
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.node.spec import NodeRef
@@ -15,6 +18,7 @@ from talos_stacks.migration.sources.attributes import first_ipv4
 from talos_stacks.migration.sources.secrets import documents_in
 from talos_stacks.migration.talos import Machine, images_in
 from talos_stacks.migration.talos.machine import IPV4_HINT
+from talos_stacks.topology.addresses import is_private
 
 
 async def read_machines(endpoint: IPv4Address, credentials: Credentials) -> list[Machine]:
@@ -32,7 +36,9 @@ async def read_machines(endpoint: IPv4Address, credentials: Credentials) -> list
     if without_address := [name for name, ip in addresses.items() if ip is None]:
         raise CliError(f"Node {without_address[0]} has no IPv4 address; {IPV4_HINT}")
     reads = (_read_machine(listed[name], ip, credentials) for name, ip in addresses.items() if ip)
-    return list(await asyncio.gather(*reads))
+    machines = await asyncio.gather(*reads)
+    is_outside = any(machine.outer_address == endpoint != machine.address for machine in machines)
+    return [machine if is_outside else replace(machine, outer_address=None) for machine in machines]
 
 
 async def _read_machine(node: nodes.Node, ip: IPv4Address, credentials: Credentials) -> Machine:
@@ -45,6 +51,7 @@ async def _read_machine(node: nodes.Node, ip: IPv4Address, credentials: Credenti
             client.schematic_yaml(),
         )
         running = await client.version()
+        on_links = [address.partition("/")[0] for _, address in await read_addresses(client)]
     version = running.tag
     system_disk = next((disk for disk in disks if disk.system_disk), None)
     selectors = (
@@ -52,9 +59,10 @@ async def _read_machine(node: nodes.Node, ip: IPv4Address, credentials: Credenti
     )
     disk = next(({key: value} for key, value in selectors.items() if value), {})
     guess = {"extensions": [f"siderolabs/{name}" for name in extensions]} if extensions else {}
+    configuration = parse_configuration(text, version)
     return Machine(
         str(ip),
-        parse_configuration(text, version),
+        configuration,
         node.name,
         ip,
         disk,
@@ -65,4 +73,11 @@ async def _read_machine(node: nodes.Node, ip: IPv4Address, credentials: Credenti
         architecture=running.arch,
         node_addresses=node.addresses,
         talos_platform=running.platform,
+        outer_address=_only_public({*node.addresses, *on_links} - {*configuration.vips}),
     )
+
+
+def _only_public(addresses: Iterable[str]) -> IPv4Address | None:
+    parsed = filter(None, map(first_ipv4, addresses))
+    public = [one for one in parsed if not (is_private(one) or one.is_loopback or one.is_link_local)]
+    return public[0] if len(public) == 1 else None

@@ -19,6 +19,7 @@ from talos_stacks.machinery.generate import check_cluster_endpoint
 from talos_stacks.machinery.releases.versions import ImageRef, Version, image_version, parse_tag, release_of
 from talos_stacks.migration.talos.source_patches import SourcePatch
 from talos_stacks.migration.yaml_writer import Blank
+from talos_stacks.topology.addresses import is_private
 from talos_stacks.topology.images import OFFICIAL_INSTALLER
 
 IPV4_HINT = "a stack reaches its nodes over IPv4, so give each node an IPv4 address before the import"
@@ -125,6 +126,8 @@ class Machine:
     """The addresses of the machine's Node. Empty if Kubernetes was not queried."""
     talos_platform: str = ""
     """The Talos platform that the node reports. Empty if it was not queried."""
+    outer_address: IPv4Address | None = None
+    """A public address of the machine, if the import has reached the cluster at such an address."""
 
     @property
     def name(self) -> str:
@@ -134,7 +137,23 @@ class Machine:
     @cached_property
     def address(self) -> IPv4Address | None:
         """The given address, or else the static one that the config shows to be the node's own."""
-        return self.said_address or own_address(self.configuration, self.kubelet_networks)
+        return self._inner_address or self.said_address or own_address(self.configuration, self.kubelet_networks)
+
+    @property
+    def public_address(self) -> IPv4Address | None:
+        """The address at which the machine is reached, if the node uses another one."""
+        public = self.said_address if self._inner_address else self.outer_address
+        return None if self.virtual or public == self.address else public
+
+    @cached_property
+    def _inner_address(self) -> IPv4Address | None:
+        """The private address that the kubelet uses in place of a given public one, if that is known."""
+        said, networks = self.said_address, self.kubelet_networks
+        if said is None or is_private(said) or self.virtual or any(said in network for network in networks):
+            return None
+        known = _ipv4_addresses(*self.node_addresses, *(str(one.ip) for link in self._links for one in link.addresses))
+        inner = {one for one in known if is_private(one) and any(one in network for network in networks)}
+        return inner.pop() if len(inner) == 1 else None
 
     @property
     def addresses(self) -> list[str]:

@@ -345,6 +345,7 @@ def _node(machine: Machine, image: str, network: Mapping[str, Any], second: IPv6
         "name": machine.name,
         "role": "controlplane" if machine.is_control_plane else "worker",
         "address": [str(machine.address), str(second.ip)] if second else str(machine.address),
+        **({"publicAddress": str(machine.public_address)} if machine.public_address else {}),
         **({} if image == DEFAULT_IMAGE else {"image": image}),
         **({} if interface in ("", network.get("interface")) else {"interface": interface}),
         "customLinks": True,

@@ -162,7 +162,7 @@ def identifiers(uuid: str | None, serials: Iterable[str | None]) -> set[str]:
 
 def is_reachable(node: Node) -> bool:
     try:
-        with socket.create_connection((str(node.address), TALOS_API_PORT), timeout=_CONNECT_SECONDS):
+        with socket.create_connection((str(node.reached_at), TALOS_API_PORT), timeout=_CONNECT_SECONDS):
             return True
     except OSError:
         return False

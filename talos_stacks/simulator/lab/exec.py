@@ -32,14 +32,14 @@ def wrap_command(run: Run, command: Sequence[str]) -> list[str]:
     """Return a command line that runs ``command`` in the lab's namespace.
 
     If the stack reaches its nodes through gateway port forwards, the command runs in the external network instead.
-    With LAB_REMOTE, it runs where only the addresses in ``remoteAccess`` lead to the nodes.
+    With LAB_REMOTE, it runs where only public addresses and those in ``remoteAccess`` lead to the nodes.
     """
     settings, is_remote = run.settings(), is_enabled("LAB_REMOTE")
     is_outside = "outside" in settings and read(run.stack, Path(settings["root"])).uses_port_forwards
     if is_remote and "remote" not in settings and not is_outside:
         raise LabError(
-            "LAB_REMOTE is set, but the lab was started without remoteAccess or without an isolated network; add the"
-            " key to the stack file and start a new lab, or unset the variable"
+            "LAB_REMOTE is set, but the lab was started without remoteAccess and publicAddress, or without an isolated"
+            " network; add one of the keys to the stack file and start a new lab, or unset the variable"
         )
     if not settings.get("sealed"):
         return list(command)

@@ -44,7 +44,7 @@ class ExternalEndpoints:
         """Serve the free endpoint addresses of the control plane nodes, and release those that a node now has."""
         nodes = _control_planes(self._simulation)
         for node in nodes:
-            self._held.update(map(bare_address, (node.address, *node.settings.vips)))
+            self._held.update(map(bare_address, (node.address, node.hardware.public_address, *node.settings.vips)))
             self._owners |= dict.fromkeys(node.settings.addresses, node.address)
         for endpoint in [endpoint for endpoint in self._balancers if endpoint[0] in self._held]:
             self._balancers.pop(endpoint).close()

@@ -79,7 +79,7 @@ def _likely_values(topology: Topology, field: SecretField, index: int) -> Iterat
         "podSubnets": network.pod_subnets,
         "serviceSubnets": network.service_subnets,
         "dnsDomain": [network.dns_domain],
-        r"vip\.ip|Layer2VIPConfig\.name": [*network.vips, address],
+        r"vip\.ip|(Layer2|HCloud)VIPConfig\.name": [*network.vips, address],
         r"addresses(\.address)?|cidr": [f"{address}/24"],
         r"routes\.(network|destination)": [f"{address}/32"],
         r"gateway|routes\.source|nameservers|clusterDNS|ip": [address],

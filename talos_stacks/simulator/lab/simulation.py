@@ -33,6 +33,7 @@ lazy from talos_stacks.simulator.kubeadm.description import lacks_encryption_key
 lazy from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment
 lazy from talos_stacks.simulator.lab.defects import recording_defects
 lazy from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
+lazy from talos_stacks.simulator.lab.public_addresses import PublicAddresses
 lazy from talos_stacks.simulator.lab.server import Simulator, listen
 lazy from talos_stacks.simulator.machine.pki import issue_server_certificate
 lazy from talos_stacks.simulator.networking.loadbalancer import start_load_balancer
@@ -139,7 +140,9 @@ async def _run_simulator(run: Run, stack: StackFile, upcoming: StackFile, settin
         for hardware in stack.hardware(upcoming):
             await simulator.add_bare_metal(hardware)
         endpoints = ExternalEndpoints(simulator.simulation, simulator.is_ready, (stack, upcoming))
+        public = PublicAddresses(simulator.simulation, settings.get("remote"))
         watchers.callback(asyncio.create_task(endpoints.run()).cancel)
+        watchers.callback(asyncio.create_task(public.run()).cancel)
         run.save(ready=True)
         await simulator.shutdown_requested.wait()
         server.close()
@@ -166,7 +169,7 @@ def main(arguments: list[str]) -> int:
         if settings["sealed"] and stack.platform in ("openstack", "scaleway"):
             settings["outside"] = external_network.create_namespace([*ports, *external_network.GATEWAY_PORTS])
             run.save(outside=settings["outside"])
-        if settings["sealed"] and (stack.remote_forwards() or upcoming.remote_forwards()):
+        if settings["sealed"] and (stack.may_be_remote or upcoming.may_be_remote):
             addresses = {address for address, _ in external_network.reachable_ports((stack, upcoming))}
             settings["remote"] = external_network.create_namespace(ports, addresses)
             run.save(remote=settings["remote"])

@@ -116,6 +116,8 @@ class Simulation:
     """The last reports of each cluster whose etcd has an alarm, and so rejects newer ones."""
     daemon_sets: dict[str, DaemonSetRollout] = field(default_factory=lambda: defaultdict(DaemonSetRollout))
     """The pods of the mini API server's DaemonSets, by UID."""
+    probe_pods: dict[str, dict[str, Any]] = field(default_factory=lambda: defaultdict(dict))
+    """The mini API server's pods that probe the pod network, by cluster and name."""
     detached_volumes: dict[str, DetachedVolume] = field(default_factory=dict)
     """The cloud volumes that machines have left behind, by serial number."""
 
@@ -129,8 +131,8 @@ class Simulation:
         """Add a machine. Raises ValueError if another machine has the same UUID, name or address."""
         hardware = machine.hardware
         for other in self.machines.values():
-            for key in ("uuid", "name", "address"):
-                if getattr(other.hardware, key) == getattr(hardware, key):
+            for key in ("uuid", "name", "address", "public_address"):
+                if getattr(other.hardware, key) == getattr(hardware, key) != "":
                     raise ValueError(f"{key} {getattr(hardware, key)} already belongs to machine {other.name}")
         self.machines[hardware.uuid] = machine
 

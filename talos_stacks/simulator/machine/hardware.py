@@ -131,6 +131,7 @@ class Hardware:
     """A machine before anything is installed.
 
     Attributes:
+        public_address: A second address that leads to the machine.
         zone: The zone of a Scaleway Instance, which may boot the image of another platform.
         user_data: The user data of a Scaleway Instance, which is empty if it has none. None on other platforms.
         disks: The disks. A preinstalled Talos is on the first.
@@ -150,6 +151,7 @@ class Hardware:
     name: str
     address: str
     platform: str = "metal"
+    public_address: str = ""
     zone: str = ""
     user_data: str | None = None
     disks: tuple[Disk, ...] = (Disk(),)
@@ -179,17 +181,19 @@ class Hardware:
             raise HardwareError(
                 f"platform {values['platform']!r} is not simulated; valid platforms: {', '.join(TALOS_PLATFORMS)}"
             )
-        try:
-            ipaddress.ip_address(str(values["address"]))
-        except ValueError as error:
-            raise HardwareError(f"hardware address {values['address']!r} is not an IP address") from error
+        for address in filter(None, (values["address"], values.get("public_address"))):
+            try:
+                ipaddress.ip_address(str(address))
+            except ValueError as error:
+                raise HardwareError(f"hardware address {address!r} is not an IP address") from error
         disks, ports = values.get("disks"), values.pop("ports", ())
         undescribed = (kind for kind in ANY_DEVICE if not (ports if kind == PORTS else disks))
         values["assumes"] = tuple(values.get("assumes", undescribed))
         values["disks"] = tuple(map(read_disk, disks or [{}]))
         values.setdefault("boot_media", values.get("platform", "metal") == "metal" or values.get("from_iso", False))
         hardware = cls(**values, ports=())
-        for port in ports or [{}]:
+        # The first port is that of the node network. A cloud's public link has the lower name.
+        for port in ports or ([{"name": "eth1"}, {}] if hardware.has_public_link else [{}]):
             added = port if isinstance(port, Port) else replace(hardware.next_port, **_checked_attributes(port, Port))
             hardware = replace(hardware, ports=(*hardware.ports, added))
         return hardware
@@ -213,6 +217,11 @@ class Hardware:
     def preinstalled(self) -> bool:
         """Whether the disk comes with Talos installed."""
         return not (self.from_iso or TALOS_PLATFORMS[self.platform].boots_iso)
+
+    @property
+    def has_public_link(self) -> bool:
+        """Whether the public address is on the last port, which then has the default route, and not behind NAT."""
+        return bool(self.public_address) and self.preinstalled and not TALOS_PLATFORMS[self.platform].has_nat
 
     @property
     def default_hostname(self) -> str:

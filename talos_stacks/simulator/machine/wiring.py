@@ -20,6 +20,7 @@ from talos_stacks.simulator.machine.views import NodeView
 
 _REMOTE = {4: "198.51.100.200", 6: "2001:db8:ffff::200"}
 """The address of an operator whom no firewall rule locates."""
+_FLANNEL_PORT = 4789
 _ON_LINK, _LEASED, _BLACKHOLE = "on-link", "leased", "blackhole"
 """The next hops that are not an address."""
 
@@ -31,14 +32,26 @@ def can_connect(source: NodeView, target: NodeView, port: int) -> bool:
     return accepts(target.settings, source.address, port)
 
 
-def accepts(settings: Settings, address: str, port: int) -> bool:
+def can_tunnel(source: NodeView, target: NodeView, flannel: Document) -> bool:
+    """Return whether the target's firewall accepts the source's VXLAN packets. ``flannel`` has Flannel's settings.
+
+    Without an ``--iface`` flag, Flannel uses the link with the default route (LookupExtIface in its pkg/ipmatch).
+    """
+    if source is target or (_has_kubespan(source.settings) and _has_kubespan(target.settings)):
+        return True
+    has_flag = any(str(argument).lstrip("-").startswith("iface") for argument in flannel.get("extraArgs") or ())
+    address = source.hardware.public_address if source.hardware.has_public_link and not has_flag else source.address
+    is_vxlan = flannel.get("backendType", "vxlan") == "vxlan"
+    return not is_vxlan or accepts(target.settings, address, flannel.get("backendPort") or _FLANNEL_PORT, "udp")
+
+
+def accepts(settings: Settings, address: str, port: int, protocol: str = "tcp") -> bool:
     """Return whether a configuration's firewall accepts a connection from an address.
 
     Source: buildIngressChain in Talos v1.13.9, internal/app/machined/pkg/controllers/network/nftables_chain_config.go.
     """
-    matches = (
-        _lists(rule, "subnet", address) and not _lists(rule, "except", address) for rule in _rules(settings, port)
-    )
+    rules = _rules(settings, port, protocol)
+    matches = (_lists(rule, "subnet", address) and not _lists(rule, "except", address) for rule in rules)
     blocks = any(action.get("ingress") == "block" for action in settings.kind("NetworkDefaultActionConfig"))
     return any(matches) if blocks else all(matches)
 
@@ -49,14 +62,14 @@ def _subnets(settings: Settings, port: int) -> list[IPv4Network | IPv6Network]:
     return [ip_network(entry["subnet"], strict=False) for entry in entries if entry.get("subnet")]
 
 
-def _rules(settings: Settings, port: int) -> Iterator[Document]:
-    return (rule for rule in settings.kind("NetworkRuleConfig") if _covers(rule, port))
+def _rules(settings: Settings, port: int, protocol: str = "tcp") -> Iterator[Document]:
+    return (rule for rule in settings.kind("NetworkRuleConfig") if _covers(rule, port, protocol))
 
 
-def _covers(rule: Document, port: int) -> bool:
+def _covers(rule: Document, port: int, protocol: str) -> bool:
     selector = section(rule.get("portSelector"))
     ranges = (str(ports).split("-") for ports in selector.get("ports") or ())
-    return selector.get("protocol") == "tcp" and any(int(ends[0]) <= port <= int(ends[-1]) for ends in ranges)
+    return selector.get("protocol") == protocol and any(int(ends[0]) <= port <= int(ends[-1]) for ends in ranges)
 
 
 def _lists(rule: Document, key: str, address: str) -> bool:

@@ -1,4 +1,4 @@
-"""The simulated Internet, for stacks that reach their nodes through a gateway, Talos endpoints or ``remoteAccess``.
+"""The simulated Internet, for stacks that reach their nodes through a gateway, public addresses or ``remoteAccess``.
 
 It is a second isolated network namespace. Only forwarded ports are reachable there: those of public services, and the
 gateway's open port forwards.
@@ -58,6 +58,12 @@ class ExternalNetwork:
             listener = namespace.create_listener(address, port)
         self._forwards[address, port] = proxy
         await proxy.accept_from(listener)
+
+    def add_route(self, address: str) -> None:
+        """Give a network that was created with only some addresses another one."""
+        with _restore_network(), contextlib.suppress(FileExistsError):
+            call_libc("setns", self._network, CLONE_NEWNET)
+            namespace.make_address_local(address)
 
     def close(self, address: str, port: int) -> None:
         self._forwards.pop((address, port)).close()

@@ -185,10 +185,11 @@ def check_talos_endpoints(topology: Topology) -> Iterator[Finding]:
     """Reject a Talos endpoint that is a worker, a retiring node or the VIP."""
     problems = dict.fromkeys(topology.network.vips, "is the VIP, which is gone when etcd needs a repair")
     for node in topology.nodes:
+        addresses = (*node.addresses, node.reached_at)
         if not node.is_controlplane:
-            problems |= dict.fromkeys(node.addresses, f"is the worker {node.name}, and workers do not proxy")
+            problems |= dict.fromkeys(addresses, f"is the worker {node.name}, and workers do not proxy")
         elif node.retire:
-            problems |= dict.fromkeys(node.addresses, f"is {node.name}, which is retiring")
+            problems |= dict.fromkeys(addresses, f"is {node.name}, which is retiring")
     for index, endpoint in enumerate(topology.remote_access.talos_endpoints):
         if endpoint.address and endpoint.port == TALOS_API_PORT and (problem := problems.get(endpoint.address)):
             yield Finding.at((*_ENDPOINTS, index), str(endpoint), problem, "list control plane nodes that stay")

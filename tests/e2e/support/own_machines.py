@@ -33,11 +33,11 @@ async def update_inline(project: str) -> None:
 
 
 class OwnMachines(Rehearsal):
-    """The stack file has no cluster, only the settings of ``PROGRAM``."""
+    """The stack file has no cluster, only the settings of its program."""
 
-    def __init__(self, folder: Path, machines: dict[str, Json]) -> None:
+    def __init__(self, folder: Path, machines: dict[str, Json], program: Path = PROGRAM) -> None:
         super().__init__(folder)
-        shutil.copy(PROGRAM, self.project / "__main__.py")
+        shutil.copy(program, self.project / "__main__.py")
         shutil.rmtree(self.project / "patches")  # those of the example stacks
         (self.project / "patches").mkdir()
         self.topology = {}
@@ -64,3 +64,33 @@ class OwnMachines(Rehearsal):
     def members(self) -> dict[str, str]:
         """Return the machine of each node that has joined, such as ``cp-1.2`` for the first replacement of ``cp-1``."""
         return {machine["hostname"]: name for name, machine in self.machines().items() if machine["joined"]}
+
+
+def when(entries, machine, event):
+    """Return the number of a machine's first event of a kind. Any member may record that another has left etcd."""
+    numbers = [it["n"] for it in entries if it["event"] == event and it.get("member", it["machine"]) == machine]
+    assert numbers, f"{machine} has no event {event}"
+    return numbers[0]
+
+
+def assert_retired(entries, machine):
+    drained, deleted = when(entries, machine, "node-cordoned"), when(entries, machine, "deleted")
+    assert drained < when(entries, machine, "reset") < deleted
+    if machine.startswith("cp-"):
+        assert drained < when(entries, machine, "etcd-left") < deleted
+
+
+def assert_replaced(entries, old, new):
+    assert_retired(entries, old)
+    assert when(entries, new, "registered") < when(entries, old, "node-cordoned")
+    assert when(entries, old, "reset") < when(entries, new, "configuration")
+    assert when(entries, new, "kubelet-joined") < when(entries, old, "deleted")
+    if old.startswith("cp-"):
+        assert when(entries, old, "etcd-left") < when(entries, new, "etcd-voting") < when(entries, old, "deleted")
+
+
+def assert_healthy(lab):
+    """Assert that each node runs on one machine, that there is no other machine, and that nothing went wrong."""
+    nodes = {name for name, settings in lab.config["own:machines"].items() if "retired" not in settings}
+    assert lab.members().keys() == nodes and len(lab.machines()) == len(nodes)
+    assert lab.journal("violation") == lab.journal("pods-killed") == []

@@ -40,7 +40,8 @@ def errors(monkeypatch):
         monkeypatch.setattr(fit, "read_hardware", AsyncMock(return_value=hardware(system_disk, contents)))
         topology = load((cluster or small_cluster("bare-metal")) | {"waivers": [*waivers]})
         text = "\n---\n".join((main, *documents))
-        result = await fit.check_fit(client or AsyncMock(), topology, topology.nodes[1], text, **options)
+        client = client or AsyncMock(**{"version.return_value.platform": topology.platform.talos_platform})
+        result = await fit.check_fit(client, topology, topology.nodes[1], text, **options)
         return "\n".join(problems(result.errors))
 
     return check

@@ -179,3 +179,29 @@ async def test_gate_waits_for_the_cni_that_the_manifests_install(memory, manifes
     assert "these Nodes are not ready: w1; pod kube-system/agent-w1 on w1 fails" in await failure(memory)
     memory.clock.later(1, partial(memory.kubernetes.set_ready, "w1", True))
     assert await gate(memory) == ""
+
+
+def probe_pods(memory):
+    return [change.rpartition("probe-")[2] for change in memory.changes if change.startswith("create pods/")]
+
+
+async def test_pods_on_different_nodes_must_reach_each_other_in_every_attempt(memory):
+    memory.workloads.cut = [{"cp1", "w1"}]
+    for _ in range(2):
+        assert "cp1 cannot reach a pod on w1" in (error := await failure(memory)) and "UDP port 4789" in error
+        assert memory.kubernetes.pods == {}
+    assert await gate(memory, rollout={"workloadCheck": {"enabled": False}}) == ""
+    assert await gate(memory, warn_unless_usable) == ""
+    memory.clock.later(1, memory.workloads.cut.clear)
+    assert await gate(memory) == ""
+
+
+async def test_pod_network_of_a_large_cluster_is_probed_on_a_few_nodes(empty_memory):
+    empty_memory.populate(control_planes=3, workers=6)
+    assert "pod network" not in await gate(empty_memory, endpoint=f"https://{VIP}:6443")
+    assert probe_pods(empty_memory) == ["cp1", "cp2", "cp3", "w1", "w2"]
+
+
+async def test_api_server_that_reaches_no_pod_at_all_proves_nothing(memory):
+    memory.workloads.cut = [{"cp1", "w1"}, {"cp1"}]
+    assert "cannot check the pod network" in await gate(memory)

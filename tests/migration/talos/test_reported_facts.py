@@ -1,6 +1,7 @@
 """An import writes the Talos platform and the addresses that the nodes report, and keeps their configs."""
 
 import re
+from ipaddress import IPv4Address
 
 import pytest
 
@@ -50,3 +51,15 @@ def test_dual_stack_cluster_is_imported_with_both_addresses(tmp_path, prefix, is
     assert [*map(str, plan.topology.node("worker-1").addresses)] == ["10.1.0.21", f"{prefix}21"]
     assert [*map(str, plan.topology.network.nodes)] == ["10.1.0.0/24", *networks]
     assert not any("have only IPv4" in warning for warning in plan.warnings) and plan.topology.waivers == ()
+
+
+KUBELET_IN_PRIVATE_NETWORK = "machine: {kubelet: {nodeIP: {validSubnets: [10.1.0.0/24]}}}"
+
+
+def test_node_that_is_reached_at_a_public_address_keeps_its_private_one(tmp_path):
+    texts = configurations(OlderCluster(all=(KUBELET_IN_PRIVATE_NETWORK,)))
+    public = {name: IPv4Address(f"203.0.113.{address[-2:]}") for name, (address, _) in MACHINES.items()}
+    machines = [Machine(name, parse_configuration(texts[name]), "", public[name], label=name) for name in texts]
+    topology = write_import(import_cluster(machines, "prod", tmp_path / "patches"), texts, tmp_path).plan().topology
+    assert topology.public_addresses == {address: str(public[name]) for name, (address, _) in MACHINES.items()}
+    assert [*map(str, topology.network.nodes)] == ["10.1.0.0/24"] and topology.waivers == ()

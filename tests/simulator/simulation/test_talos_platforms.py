@@ -1,11 +1,14 @@
 """The machines of a lab boot the Talos platform of their stack."""
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from talos_stacks.simulator.lab.project import required_secrets
 from talos_stacks.simulator.machine.hardware import Hardware
+from talos_stacks.simulator.machine.settings import Settings
+from talos_stacks.simulator.machine.wiring import can_tunnel
 from talos_stacks.simulator.stackfile import StackFile
 from tests.topology.samples import cloud_cluster
 
@@ -41,3 +44,17 @@ def test_lab_has_the_token_of_a_vip_that_needs_one(tmp_path):
     assert "hcloudVipToken" not in required_secrets(stack, tmp_path)
     stack.cluster["network"]["vip"] = "203.0.113.5"
     assert "hcloudVipToken" in required_secrets(stack, tmp_path)
+
+
+@pytest.mark.parametrize(("platform", "links"), [("hcloud", ["eth1", "eth0"]), ("aws", ["eth0"])])
+def test_flannel_needs_its_flag_where_the_public_link_has_the_default_route(platform, links):
+    def node(number):
+        addresses = {"address": f"10.0.1.{number}", "public_address": f"203.0.113.{number}"}
+        hardware = Hardware.read({"uuid": "1", "name": "node", "platform": platform, **addresses})
+        assert [port.name for port in hardware.ports] == links
+        return SimpleNamespace(hardware=hardware, address=hardware.address, settings=Settings(firewall))
+
+    rule = {"portSelector": {"ports": [4789], "protocol": "udp"}, "ingress": [{"subnet": "10.0.1.0/24"}]}
+    firewall = ({"kind": "NetworkDefaultActionConfig", "ingress": "block"}, {"kind": "NetworkRuleConfig", **rule})
+    assert can_tunnel(node(1), node(2), {"extraArgs": ["--iface-can-reach=10.0.1.0"]})
+    assert can_tunnel(node(1), node(2), {}) is (platform == "aws")

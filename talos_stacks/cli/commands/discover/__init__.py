@@ -18,13 +18,14 @@ lazy from talos_stacks.cli.commands.discover.nodes import (
     complete,
     names_by_address,
     nodes_by_address,
+    public_addresses,
     read_known,
     records_by_node,
     without_other_machines,
 )
 lazy from talos_stacks.cli.commands.discover.scan import Scan, boot_new_servers, parse_targets, scan_targets
 lazy from talos_stacks.cli.commands.discover.settings import ask_for_disk
-lazy from talos_stacks.clients.talos import Credentials
+lazy from talos_stacks.clients.talos import Credentials, address_map
 lazy from talos_stacks.core.console.terminal import print_progress, print_result, print_verbatim, warn
 lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.core.macos_hints import with_local_network_hint
@@ -116,6 +117,7 @@ def run(options: DiscoverOptions) -> int:
     named = [address for address, is_named in targets.items() if is_named]
     stack = _stack(options)
     nodes = nodes_by_address(stack.config.get("cluster")) if stack else {}
+    address_map.use({}, public=public_addresses(nodes))
     if stack and options.write:
         _check_writable(stack, options.role or "worker")
     elif options.role:

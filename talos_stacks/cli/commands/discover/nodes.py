@@ -44,6 +44,11 @@ def nodes_by_address(cluster: Any) -> dict[str, Mapping[str, Any]]:
     }
 
 
+def public_addresses(nodes: Mapping[str, Mapping[str, Any]]) -> dict[str, str]:
+    """Return the valid `publicAddress` for each address in a result of `nodes_by_address`."""
+    return {address: public for address, node in nodes.items() for public in _addresses(node.get("publicAddress"))}
+
+
 def complete(
     cluster: Mapping[str, Any],
     machines: Sequence[DiscoveredMachine],

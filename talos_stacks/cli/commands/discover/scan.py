@@ -8,7 +8,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_interface
 from typing import Any
 
 from talos_stacks.cli.commands.discover.machine import DiscoveredMachine, plain
-from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, TalosError
+from talos_stacks.clients.talos import Client, Code, Credentials, CredentialsError, TalosError, address_map
 from talos_stacks.clients.talos.hardware import read_addresses, read_hardware, read_routes, read_system
 from talos_stacks.core.console.terminal import print_progress, warn
 from talos_stacks.core.errors import CliError
@@ -154,7 +154,8 @@ async def _read_all(
 async def _probe(address: str) -> Unread | None:
     """Return why the API port accepts no connection. Most addresses of a subnet end here."""
     try:
-        _, writer = await asyncio.wait_for(asyncio.open_connection(address, TALOS_API_PORT), _CONNECT_SECONDS)
+        connecting = asyncio.open_connection(address_map.direct_host(address), TALOS_API_PORT)
+        _, writer = await asyncio.wait_for(connecting, _CONNECT_SECONDS)
     except OSError as error:
         if error.errno in (errno.EMFILE, errno.ENFILE):  # that says nothing about the machine
             raise

@@ -46,11 +46,13 @@ class Machine(Resource):
         Property("network", _STRING, required=True),
         Property("image", _STRING, required=True),
         Property("address", _STRING),
+        Property("publicNetwork", _STRING),
+        Property("publicAddress", _STRING),
         Property("disk", _STRING),
         Property("size", _STRING),
         Property("labels", MapOf(_STRING)),
     )
-    replaced_by = frozenset({"name", "network", "image", "address", "disk"})
+    replaced_by = frozenset({"name", "network", "image", "address", "publicNetwork", "publicAddress", "disk"})
 
     def __init__(self, machines: SimulatorClient, store: Store) -> None:
         """``store`` has each machine that has ever been created."""
@@ -59,7 +61,8 @@ class Machine(Resource):
 
     @override
     async def plan(self, state: Properties | None, inputs: Properties) -> Properties:
-        return {"address": state["address"] if state else UNKNOWN, **inputs}
+        leased = ("address", "publicAddress") if inputs.get("publicNetwork") else ("address",)
+        return {**{key: state.get(key) if state else UNKNOWN for key in leased}, **inputs}
 
     @override
     async def create(self, planned: Properties, inputs: Properties) -> tuple[str, Properties]:
@@ -70,9 +73,12 @@ class Machine(Resource):
             address = inputs.get("address") or _new_address(planned["network"], set(created.values()))
             generation = 1 + sum(other.rpartition(".")[0] == planned["name"] for other in created)
             name = f"{planned['name']}.{generation}"
-            created[name] = address
-        await self._machines.create({"uuid": _uuid_of(name), "name": name, "address": address, **booted})
-        return name, {**planned, "address": address}
+            created[name], public = address, inputs.get("publicAddress") or ""
+            if not public and inputs.get("publicNetwork"):
+                public = state["public"][name] = _new_address(inputs["publicNetwork"], set(state["public"].values()))
+        identity = {"uuid": _uuid_of(name), "name": name, "address": address, "public_address": public}
+        await self._machines.create({**identity, **booted})
+        return name, {**planned, "address": address, **({"publicAddress": public} if public else {})}
 
     @override
     async def read(self, resource_id: str, state: Properties) -> Properties | None:
@@ -117,4 +123,4 @@ class Lab(Provider):
     configuration = frozendict()
 
     def __init__(self) -> None:
-        self.resources = by_token(Machine(SimulatorClient(), Store(self.name, ("machines",))), Disk())
+        self.resources = by_token(Machine(SimulatorClient(), Store(self.name, ("machines", "public"))), Disk())

@@ -17,7 +17,7 @@ from talos_stacks.simulator.machine.documents import decode_ca
 from talos_stacks.simulator.machine.etcd_client import EtcdError
 from talos_stacks.simulator.machine.flags import flag_error
 from talos_stacks.simulator.machine.http import HttpServer, Request, Response, failure
-from talos_stacks.simulator.machine.mini_apiserver import objects, rest
+from talos_stacks.simulator.machine.mini_apiserver import objects, probes, rest
 from talos_stacks.simulator.machine.mini_apiserver.nodes import Nodes, api_servers, static_pods
 from talos_stacks.simulator.machine.mini_apiserver.objects import CONFIG_MAP, DAEMON_SET, Object, Objects, Tokens
 from talos_stacks.simulator.machine.mini_apiserver.rest import Target
@@ -168,17 +168,22 @@ class KubeApi:
                 version = self._session.settings.kubernetes_version
                 major, minor = version.lstrip("v").split(".")[:2]
                 return Response.of({"major": major, "minor": minor, "gitVersion": version, "platform": "linux/amd64"})
-            if self._is_for_workloads(path, request):
-                return await self._serve_workloads(path, request)
-            if path in (*_LISTS, _API_SERVERS) or path.startswith((_NODE, _LEASE)):
-                return await self._read(path, request)
-            return await self._serve_objects(path, request)
+            return await self._serve_resources(path, request)
         except EtcdError as error:
             return failure(500, str(error))
         except ValueError, KeyError, TypeError:
             return failure(
                 400, "invalid request body; the lab reads JSON, as from `kubectl create --validate=false -f`"
             )
+
+    async def _serve_resources(self, path: str, request: Request) -> Response:
+        if probes.is_for_probes(self._session, path, request) and await rest.is_admin(self._objects, request):
+            return probes.serve_probes(self._session, path, request)
+        if self._is_for_workloads(path, request):
+            return await self._serve_workloads(path, request)
+        if path in (*_LISTS, _API_SERVERS) or path.startswith((_NODE, _LEASE)):
+            return await self._read(path, request)
+        return await self._serve_objects(path, request)
 
     async def _health(self, path: str) -> Response:
         if path == "/livez" or await self.ready():

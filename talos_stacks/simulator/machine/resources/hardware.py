@@ -111,6 +111,8 @@ def _addresses(session: ResourceContext) -> Iterator[Item]:
     addresses = [*_network(session).addresses(session.address)]
     primary = next(link for link, address in addresses if address.ip == ip_address(session.address))
     addresses += [(primary, ip_interface(vip.ip)) for vip in session.vips if vip.held]
+    if session.hardware.has_public_link:
+        addresses.append((session.hardware.ports[-1].name, ip_interface(session.hardware.public_address)))
     for link, address in addresses:
         spec = specs.AddressStatusSpec(address=_prefix(address), link_name=link)
         yield Item.of(f"{link}/{address}", spec, address=str(address))

@@ -199,7 +199,8 @@ def node_ips(session: BootContext) -> list[str]:
     The default order is that of the service CIDRs.
     """
     valid_subnets = section(section(session.settings.machine.get("kubelet")).get("nodeIP")).get("validSubnets")
-    addresses = sorted(map(ipaddress.ip_address, session.addresses), key=lambda ip: (ip.version, int(ip)))
+    public = [session.hardware.public_address] if session.hardware.has_public_link else []
+    addresses = sorted(map(ipaddress.ip_address, (*session.addresses, *public)), key=lambda ip: (ip.version, int(ip)))
     subnets = valid_subnets or ["::/0" if ":" in cidr else "0.0.0.0/0" for cidr in session.settings.service_subnets]
     by_family: dict[bool, str] = {}
     for ip in links.select_addresses([str(address) for address in addresses], subnets):

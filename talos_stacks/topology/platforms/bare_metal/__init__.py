@@ -17,6 +17,7 @@ PLATFORM = PlatformKind(
         Rule(rules.check_install_disks, reads=(_TALOS_PLATFORM,)),
         Rule(rules.check_metal_keys),
         Rule(rules.check_firewall_networks, reads=(("network", "nodes"),)),
+        Rule(rules.check_public_addresses),
         Rule(rules.check_vip_interface, reads=(("network", "interface"), ("network", "vip"), ("platform", "link"))),
         Rule(rules.check_interface_with_link, reads=(("platform", "link"), ("nodes", "*", "link"))),
         Rule(rules.check_duplicate_disks),

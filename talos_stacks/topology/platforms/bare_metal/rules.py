@@ -76,6 +76,27 @@ def check_firewall_networks(topology: Topology) -> Iterator[Finding]:
         yield Finding.at(("firewall",), NOTHING, message, hint)
 
 
+def check_public_addresses(topology: Topology) -> Iterator[Finding]:
+    """Reject a public address that could lead to another machine, or that a kubeadm migration would need."""
+    owners: dict[object, str] = dict.fromkeys(topology.network.vips, "the VIP")
+    owners |= dict.fromkeys(topology.api_server.load_balancers, "a load balancer")
+    owners |= {address: f"the address of {node.name}" for node in topology.nodes for address in node.every_address}
+    for index, node in enumerate(topology.nodes):
+        if not isinstance(node, BareMetalNode) or (public := node.public_address) is None:
+            continue
+        path = ("nodes", index, "publicAddress")
+        if topology.kubeadm:
+            hint = "remove it until the migration is finished, and run from a host that reaches every machine"
+            yield Finding.at(path, public, "cannot be used in a migration from kubeadm", hint)
+        elif public == node.address:
+            yield Finding.at(path, public, "is the same as `address`", "remove it, or make `address` the private one")
+        elif public in owners and public not in node.every_address:
+            yield Finding.at(
+                path, public, f"is also {owners[public]}", f"use an address that leads only to {node.name}"
+            )
+        owners.setdefault(public, f"the public address of {node.name}")
+
+
 def check_vip_interface(topology: Topology) -> Iterator[Finding]:
     """Require an interface name on control plane nodes if there is a VIP, because names depend on the hardware."""
     if topology.network.vip is None:

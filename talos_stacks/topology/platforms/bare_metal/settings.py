@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from ipaddress import IPv4Address, IPv6Address
 from typing import Annotated, Literal, Self, override
 from urllib.parse import urlsplit
 
@@ -11,16 +12,28 @@ from talos_stacks.core.secrets.formats import CERTIFICATE
 from talos_stacks.findings import did_you_mean
 from talos_stacks.topology.disks import Disk, DiskValue, LocalVolume, Volume, VolumeName
 from talos_stacks.topology.links import Link
-from talos_stacks.topology.model import Exclusive, Model, reject, skip
+from talos_stacks.topology.model import ADDRESS, Exclusive, Model, reject, skip
 from talos_stacks.topology.node import Node, Platform
 from talos_stacks.topology.talos_platforms import METAL, TALOS_PLATFORMS, PlatformTraits, TalosPlatform
-from talos_stacks.topology.types import Flag, Interface, Name, matching, parse_https, parse_url, secret_name, typed
+from talos_stacks.topology.types import (
+    Flag,
+    Interface,
+    Name,
+    matching,
+    parse_https,
+    parse_ip,
+    parse_url,
+    secret_name,
+    typed,
+)
+from talos_stacks.topology.unknown_values import OutputKind
 
 _SYSTEM = r"/redfish/v1/Systems/[^/]+"
 _MIRROR = r"https?://[^\s?#]+"
 _FINGERPRINT = r"[0-9A-Fa-f]{2}(:?[0-9A-Fa-f]{2}){31}"
 _parse_fingerprint = matching(_FINGERPRINT, "a SHA-256 fingerprint", "use the 64 digits that `doctor` shows")
 _CERTIFICATES = rf"(\s*{CERTIFICATE.pattern})+\s*"
+_PublicAddress = Annotated[IPv4Address | IPv6Address, *typed(parse_ip, "203.0.113.17"), OutputKind.PUBLIC_ADDRESS]
 
 EXAMPLE_DISK = {"busPath": "/pci0000:00/0000:00:17.0/ata1/host0/target0:0:0/0:0:0:0"}
 
@@ -99,6 +112,9 @@ class Bmc(Model):
 class BareMetalNode(Node):
     """A bare-metal node."""
 
+    public_address: Annotated[_PublicAddress | None, ADDRESS] = Field(default=None, examples=["203.0.113.17"])
+    """The address that talos-stacks connects to instead of `address`, from maintenance mode on. It can be on another
+    link or behind NAT. The nodes never use it."""
     link: Link | None = None
     """The node's primary link. Defaults to `platform.link`."""
     disks: dict[Name, Disk] = Field(default_factory=dict)
@@ -108,6 +124,12 @@ class BareMetalNode(Node):
     Required unless the machine boots the disk image of a `platform.talosPlatform`."""
     bmc: Bmc | None = None
     """The server's Redfish BMC. With it, `up` boots a new node from the ISO itself."""
+
+    @property
+    @override
+    def reached_at(self) -> IPv4Address | IPv6Address:
+        """The public address, or else the node's own."""
+        return self.public_address or self.address
 
     @property
     @override

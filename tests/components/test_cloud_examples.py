@@ -1,10 +1,12 @@
-"""The example program for Hetzner Cloud, under mocks. `make check` type-checks it against pulumi-hcloud."""
+"""The example programs for Hetzner Cloud and AWS, under mocks. `make check` type-checks them against their SDKs."""
 
+import json
 import shutil
 import zlib
 
 import pulumi
 import pytest
+import yaml
 from talos_stacks.components.testing import Monitor
 
 from talos_stacks import run_with_mocks
@@ -21,6 +23,7 @@ ADDRESSES = {
     "worker-1": "198.51.100.204",
     "worker-2": "203.0.113.250",
 }
+PRIVATE = {name: f"10.0.1.{number}" for number, name in zip((11, 12, 13, 21, 22), ADDRESSES, strict=True)}
 SERVER = "hcloud:index/server:Server"
 EXAMPLE = ROOT / "docs/examples/hetzner"
 
@@ -38,7 +41,7 @@ class Hetzner(pulumi.runtime.Mocks):
     def new_resource(self, args):
         if not args.typ.startswith("hcloud:"):
             return None, {}
-        outputs = {"ipAddress": ADDRESSES.get(args.name), "ipv4": LOAD_BALANCER}
+        outputs = {"ipv4Address": ADDRESSES.get(args.name), "ipv4": LOAD_BALANCER}
         return str(id_of(args.name)), outputs if self.has_resources else {}
 
     def call(self, args):
@@ -69,11 +72,44 @@ def test_nodes_are_behind_the_firewall_and_the_load_balancer_and_keep_their_snap
         server, config = stack.resources[SERVER][name], stack.machine_configs[name]
         assert (server["image"], ignored[SERVER, name]) == ("4711", ["image"])
         assert server["firewallIds"] == [id_of("nodes")] and "userData" not in server
-        assert f"https://{LOAD_BALANCER}:6443" in config and "/hcloud-installer/" in config
-        assert [other for other in ADDRESSES.values() if f"{other}/32" in config] == [address]
-    admitted = {ADMIN, *(f"{address}/32" for address in (LOAD_BALANCER, *ADDRESSES.values()))}
-    rules = stack.resources["hcloud:index/firewall:Firewall"]["nodes"]["rules"]
-    assert {rule["protocol"]: set(rule["sourceIps"]) for rule in rules} == {"tcp": admitted, "udp": admitted}
+        assert "https://10.0.1.250:6443" in config and "/hcloud-installer/" in config
+        assert [other for other in ADDRESSES.values() if f"- {other}\n" in config] == [address]
+    assert_reached_from_outside(stack, LOAD_BALANCER)
+    (rule,) = stack.resources["hcloud:index/firewall:Firewall"]["nodes"]["rules"]
+    assert (rule["port"], rule["sourceIps"]) == ("50000", [ADMIN])
+
+
+def assert_reached_from_outside(stack, api_server):
+    (provider,) = stack.resources["pulumi:providers:talos-lifecycle"].values()
+    assert json.loads(provider["publicAddresses"]) == {PRIVATE[name]: public for name, public in ADDRESSES.items()}
+    (context,) = yaml.safe_load(stack.outputs["talosconfig"])["contexts"].values()
+    assert (context["endpoints"], context["nodes"]) == ([*ADDRESSES.values()][:3], [*PRIVATE.values()])
+    assert f"server: https://{api_server}:6443" in stack.outputs["kubeconfig"]
+    assert "--iface-can-reach=10.0.1.0" in stack.machine_configs["cp-1"]
+
+
+class Aws(Hetzner):
+    def new_resource(self, args):
+        if not args.typ.startswith("aws:"):
+            return None, {}
+        outputs = {
+            "privateIp": PRIVATE.get(args.name),
+            "publicIp": ADDRESSES.get(args.name),
+            "dnsName": "api.example.net",
+        }
+        return f"{args.name}-id", outputs if self.has_resources else {}
+
+
+def run_aws(mocks):
+    config = {"talos-aws:adminNetwork": ADMIN, "talos-aws:ami": "ami-1"}
+    return run_with_mocks(folder=EXAMPLE.with_name("aws"), config=config, mocks=mocks)
+
+
+def test_cluster_on_aws_needs_no_patch_and_no_waiver():
+    stack = run_aws(Aws())
+    assert all("/aws-installer/" in config for config in stack.machine_configs.values())
+    assert_reached_from_outside(stack, "api.example.net")
+    assert run_aws(Aws(has_resources=False)).resources["talos-lifecycle:index:Membership"].keys() == {*ADDRESSES}
 
 
 def test_retiring_worker_keeps_its_server_for_one_update():
