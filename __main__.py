@@ -3,7 +3,7 @@
 import sys
 
 if sys.version_info < (3, 15):  # noqa: UP036 - `pulumi install` takes any Python, and an older one cannot parse the package
-    sys.exit("talos-stacks needs Python 3.15 or newer, but .venv has an older one; run `make setup`")
+    sys.exit("talos-stacks needs Python 3.15 or newer, but .venv has an older one; create it again with Python 3.15")
 
 import pulumi
 

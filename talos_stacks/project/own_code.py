@@ -4,12 +4,12 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from talos_stacks.project import DATA, TEMPLATE
+from talos_stacks.project import DATA
 from talos_stacks.project.lock import digest
 
 _PROGRAM = "__main__.py"
-_SHIPPED = (TEMPLATE / _PROGRAM, DATA / _PROGRAM)
-"""That of a new project, and that of a checkout."""
+_EARLIER_PROGRAMS = ("3ffecba491a859ae", "988725e554e77080")
+"""The digests of the programs that earlier releases wrote into projects. Add one when ``__main__.py`` changes."""
 _TEMPLATE_CODE = re.compile(r"\{\{.*?\}\}|\{%.*?%\}", re.DOTALL)
 _DATA = re.compile(r"""\bdata\b(?:(?:\.get\(|\[)\s*["']([^"']+)["']|\.(\w+)\b(?!\())?""")
 
@@ -22,7 +22,7 @@ def has_own_program(folder: Path) -> bool:
 def is_standard_program(path: Path) -> bool:
     """Return whether the program in a file or a folder deploys the stack files and nothing else."""
     own = path / _PROGRAM if path.is_dir() else path
-    return own.is_file() and digest(own.read_bytes()) in {digest(it.read_bytes()) for it in _SHIPPED if it.is_file()}
+    return own.is_file() and digest(own.read_bytes()) in (*_EARLIER_PROGRAMS, digest((DATA / _PROGRAM).read_bytes()))
 
 
 def reads_data_key(project: Path, key: str) -> bool:

@@ -8,9 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from talos_stacks.project import install_packages
+from talos_stacks import run_with_mocks
+from talos_stacks.project import LOCK_FILE, install_packages
 from talos_stacks.project.install_packages import release_error
+from talos_stacks.project.lock import digest
+from talos_stacks.project.own_code import has_own_program
 from talos_stacks.project.requirements import pins_in, release_pins
+from tests.checkout import ROOT
 from tests.cli.new_answers import PLATFORMS, arguments
 from tests.projects import files_added_by_git, read_files
 
@@ -43,7 +47,27 @@ def project(run, tmp_path):
 def test_new_project_has_eight_short_files(platform, run, tmp_path):
     run("new", "mine", *arguments(platform))
     names = {*files_added_by_git(tmp_path / "mine"), ".gitignore"}
-    assert len(names) == 8 and sum(len((tmp_path / "mine" / name).read_text()) for name in names) < 5000
+    assert len(names) == 8 and sum(len((tmp_path / "mine" / name).read_text()) for name in names) < 5600
+
+
+def test_program_of_a_new_project_declares_the_cluster_for_further_code(project):
+    program = project / "__main__.py"
+    assert program.read_bytes() == (ROOT / "__main__.py").read_bytes() and not has_own_program(project)
+    program.write_text(program.read_text() + 'pulumi.export("server", cluster.endpoint)\n')
+    assert run_with_mocks(stack="mine", folder=project).outputs["server"].startswith("https://")
+
+
+def test_program_of_an_earlier_release_is_still_the_standard_one_and_is_updated(project, run):
+    earlier = '"""The Pulumi program. It creates the cluster that the stack file and patches/ describe."""\n\n'
+    earlier += "import talos_stacks\n\ntalos_stacks.program()\n"
+    (project / "__main__.py").write_text(earlier)
+    lock = json.loads((project / LOCK_FILE).read_text())
+    lock["files"]["__main__.py"] = digest(earlier.encode())
+    (project / LOCK_FILE).write_text(json.dumps(lock))
+    assert not has_own_program(project)
+    assert "kubeconfig" in run_with_mocks(stack="mine", folder=project).outputs
+    _, out, err = run("update", "--dry-run", "--project", str(project))
+    assert "__main__.py" in out and "has your changes" not in out + err
 
 
 @pytest.mark.parametrize("option", EXTRAS)
