@@ -13,6 +13,7 @@ from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, RECOVERED_SE
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 
 from .images import BootImages
+from .inputs.patches import PatchesInput
 from .inputs.plan import (
     RenderedStack,
     default_config,
@@ -91,10 +92,18 @@ class ClusterArgs:
     """The boot images, if the program creates them itself, for example to boot its own machines from them."""
     config_secrets: Mapping[str, pulumi.Input[str]] = field(default_factory=dict, kw_only=True, repr=False)
     """Secrets for patches and the platform, by their keys in ``config``, whose values they override."""
+    patches: PatchesInput = field(default_factory=dict, kw_only=True, repr=False)
+    """Further patches, by their path below ``patches/``: each a text, a document as a mapping, or a list of those."""
     _plan: RenderedStack | None = field(default=None, init=False, repr=False, compare=False)
 
     @classmethod
-    def from_config(cls, config: pulumi.Config | None = None, *, folder: str | Path | None = None) -> Self:
+    def from_config(
+        cls,
+        config: pulumi.Config | None = None,
+        *,
+        folder: str | Path | None = None,
+        patches: PatchesInput | None = None,
+    ) -> Self:
         """Read the topology from the config key ``cluster`` and the files that it extends."""
         config = config or default_config()
         topology: Any = read_config_object(config, "cluster")
@@ -104,7 +113,7 @@ class ClusterArgs:
                 [f"{key}: missing key; add it to Pulumi.{pulumi.get_stack()}.yaml, with the topology below it"]
             )
         use_project_folder(folder)
-        return cls(with_shared_settings(topology), config, folder)
+        return cls(with_shared_settings(topology), config, folder, patches=patches or {})
 
     @property
     def name(self) -> str:
@@ -136,7 +145,13 @@ class ClusterArgs:
         given, config = read_given(self.topology), self._config
         draft = given.draft()
         plan = prepare(
-            config, other_errors, topology=draft.values, opts=opts, unknown=draft.unknown, is_draft=not given.is_plain
+            config,
+            other_errors,
+            topology=draft.values,
+            patches=self.patches,
+            opts=opts,
+            unknown=draft.unknown,
+            is_draft=not given.is_plain,
         )
         object.__setattr__(self, "_plan", plan)
         return plan

@@ -19,6 +19,7 @@ from talos_stacks.machinery.clients import issue_identity
 from talos_stacks.state.report import ProgramReport, send
 from talos_stacks.topology import Node, Topology
 
+from .inputs.patches import PatchesInput
 from .inputs.plan import default_config, render_patches
 from .inputs.topology import TopologyInput, to_mapping
 from .runtime.registry import current_program
@@ -57,13 +58,19 @@ class MachineConfigArgs:
 
     @classmethod
     def for_nodes(
-        cls, topology: TopologyInput, bundle: pulumi.Output[Bundle], config: pulumi.Config | None = None
+        cls,
+        topology: TopologyInput,
+        bundle: pulumi.Output[Bundle],
+        config: pulumi.Config | None = None,
+        *,
+        patches: PatchesInput | None = None,
     ) -> dict[str, Self]:
         """Validate a topology, render and check its patches, and return the arguments by node name.
 
-        ``config`` holds the secrets that patches use; its default is that of ``ClusterArgs``.
+        ``config`` holds the secrets that patches use; its default is that of ``ClusterArgs``, as is the form of
+        ``patches``.
         """
-        plan = render_patches(to_mapping(topology), config or default_config())
+        plan = render_patches(to_mapping(topology), config or default_config(), patches or {})
         return {node.name: cls(plan.topology, node, bundle, plan.filled_patches(node)) for node in plan.topology.nodes}
 
 

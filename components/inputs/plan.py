@@ -3,29 +3,28 @@
 import json
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from pathlib import Path
+from dataclasses import dataclass, field
 from typing import Any
 
 import pulumi
 
-from talos_stacks.core.trees import map_strings, put
 from talos_stacks.findings import Finding, FindingsError, plural
 from talos_stacks.machineconfig import PlanError, make_plan, plan
 from talos_stacks.machineconfig.checks import check_secret_values, split_findings
 from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
-from talos_stacks.machineconfig.layers import find_orphaned_patches
+from talos_stacks.machineconfig.layers import find_orphaned_patches, find_orphaned_sources
 from talos_stacks.machineconfig.manifests import bootstrap_objects
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import resolve_patch_secrets
+from talos_stacks.machineconfig.sources import NO_PATCHES, ProgramPatches
 from talos_stacks.migration.secrets_source import SecretsSource, as_import, check_rebuildable, secrets_source
-from talos_stacks.migration.validation import Validation, validate_stack
+from talos_stacks.migration.validation import validate_stack
 from talos_stacks.platforms.bare_metal.servers import check_redfish_extra
 from talos_stacks.project import PROJECT as NAMESPACE
 from talos_stacks.project.secret_files import SecretFileError, read_secret_file
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.state.provider_environment import conflicting_variables
-from talos_stacks.topology import Node, Topology, load, stackfile
+from talos_stacks.topology import Node, Topology, stackfile
 from talos_stacks.topology.hints import WRONG_DEPTH
 from talos_stacks.topology.platforms import PLATFORMS as KINDS
 from talos_stacks.topology.platforms import platform_secrets
@@ -34,18 +33,19 @@ from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
 from talos_stacks.topology.stackfile.layers import Layer, has_extends
 from talos_stacks.topology.stackfile.reading import merge_in_folder
 from talos_stacks.topology.stackfile.syntax import InvalidKeysError
-from talos_stacks.topology.unknown_values import ALL_KNOWN, OutputKind, UnknownValues
+from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 
 from ..changes.analysis import ERRORS, WARNINGS, analyze, describe
 from ..changes.change import StackChange
 from ..changes.network import check_firewall_lockout
 from ..nodes import PLATFORMS
 from ..nodes.base import SecretInputs
-from ..runtime.confirmed_inputs import bind_plan, bind_program, bind_rendering
+from ..runtime.confirmed_inputs import bind_input, bind_plan, bind_program, bind_rendering
 from ..runtime.instructions import is_rebuilding
 from ..runtime.messages import address_messages, log_note
 from ..runtime.providers import check_lifecycle_plugin, has_provider
 from ..runtime.registry import current_program
+from .patches import PatchesInput, read_patches
 from .project_folder import project_folder, reject_newer_project
 
 _FORMAT_CHECKS = ("form-of-contract", "document-and-field", "host-name", "json-patch", "kernel-arguments")
@@ -56,36 +56,6 @@ _CONTRACT_NOTE = (
 _HIDDEN_REASON = (
     "fails with the real value of one of its secrets (the reason is not shown, as it could contain the value)"
 )
-
-
-def _find_unknown_patches(rendered: plan.Plan, project: Path) -> frozenset[Patch]:
-    """Return the patches that read unknown `data`. A template may encode a value, so they are rendered with another."""
-    topology = rendered.topology
-    paths = [path for path, kind in topology.unknown.paths.items() if kind is OutputKind.DATA]
-    if not paths:
-        return frozenset()
-    values = map_strings(str, topology.settings)
-    for path in paths:
-        put(values, path, "other.invalid")
-    other, _ = plan.unchecked_plan(load(values, stack=topology.stack, unknown=topology.unknown), project / "patches")
-    return _patches_of(rendered) - _patches_of(other)
-
-
-def _patches_of(rendered: plan.Plan) -> frozenset[Patch]:
-    return frozenset(rendered.withheld).union(*rendered.patches.values())
-
-
-def _without_uncertain(validation: Validation, unknown_patches: frozenset[Patch]) -> Validation:
-    """Return only the findings that hold for any value. If a patch was not rendered, its error has to stay."""
-    rendered = validation.plan
-    if rendered is None or not (rendered.topology.unknown and rendered.is_complete):
-        return validation
-    files = {patch.file for patch in unknown_patches}
-
-    def certain(findings: tuple[Finding, ...]) -> tuple[Finding, ...]:
-        return tuple(found for found in rendered.topology.unknown.certain(findings) if found.location.file not in files)
-
-    return replace(validation, errors=certain(validation.errors), warnings=certain(validation.warnings))
 
 
 @dataclass(frozen=True)
@@ -101,6 +71,8 @@ class RenderedStack(plan.Plan):
     """The source from which the machine secrets are imported. A relative path starts at the project's folder."""
     settings: Mapping[str, Any] = field(default_factory=dict, kw_only=True, repr=False)
     """The cluster in stack file form, with its shared settings."""
+    program_patches: ProgramPatches = field(default_factory=dict, kw_only=True, repr=False)
+    """The patches that the program has passed."""
     unknown_patches: frozenset[Patch] = field(default=frozenset(), kw_only=True, repr=False)
     """The rendered patches that would differ with other values for the unknown ones in `data`."""
     dependencies: Collection[pulumi.Resource] = field(default=(), kw_only=True, repr=False)
@@ -194,6 +166,7 @@ def prepare(
     other_errors: Sequence[str] = (),
     *,
     topology: Mapping[str, object],
+    patches: PatchesInput = NO_PATCHES,
     opts: pulumi.ResourceOptions | None = None,
     unknown: UnknownValues = ALL_KNOWN,
     is_draft: bool = False,
@@ -207,13 +180,12 @@ def prepare(
     file = read_stack_file()
     bind_program(file)
     raw = with_shared_settings(topology)
+    texts, patch_errors = read_patches(patches, project_folder())
     validation = validate_stack(
-        raw, project_folder(), _validated_secrets(config), stack=pulumi.get_stack(), unknown=unknown
+        raw, project_folder(), _validated_secrets(config), stack=pulumi.get_stack(), unknown=unknown, patches=texts
     )
-    unknown_patches = _find_unknown_patches(validation.plan, project_folder()) if validation.plan else frozenset()
-    validation = _without_uncertain(validation, unknown_patches)
     rendered = validation.plan
-    errors: list[Finding | str] = [*other_errors, *validation.errors, *check_lifecycle_plugin()]
+    errors: list[Finding | str] = [*other_errors, *patch_errors, *validation.errors, *check_lifecycle_plugin()]
     if rendered is not None:
         credentials, variables = _platform_requirements(rendered.topology, opts)
         errors += missing_secrets(config, {**rendered.secrets, **credentials})
@@ -222,6 +194,8 @@ def prepare(
         errors += check_environment(variables, os.environ)
     if rendered is None or errors:
         raise pulumi.RunError(unknown.mask(str(validation_error(errors))))
+    if texts:  # With unknown values, the rendered patches cannot be bound.
+        bind_input("a patch of the program", texts)
     if not (is_draft or unknown):
         bind_plan(raw, rendered, validation.secrets_source)
     if not is_draft:
@@ -237,7 +211,8 @@ def prepare(
         config,
         source,
         settings=raw,
-        unknown_patches=unknown_patches,
+        program_patches=texts,
+        unknown_patches=validation.unknown_patches,
         warned=tuple(finding for finding in validation.warnings if finding.blocks_if_new),
         secret_manifests=rendered.secret_manifests,
         bootstrap_manifests=rendered.bootstrap_manifests,
@@ -253,24 +228,34 @@ def _log_warnings(topology: Topology, found: Sequence[Finding], file: stackfile.
         pulumi.log.warn(str(_with_line(warning)))
 
 
-def render_patches(topology: Mapping[str, object], config: pulumi.Config) -> RenderedStack:
+def render_patches(
+    topology: Mapping[str, object], config: pulumi.Config, patches: PatchesInput = NO_PATCHES
+) -> RenderedStack:
     """Validate and render only what machine configs need, without the platform's credentials or the machine secrets."""
     address_messages()
     reject_newer_project()
-    patches = project_folder() / "patches"
+    texts, patch_errors = read_patches(patches, project_folder())
+    root = project_folder() / "patches"
     try:
         # Only a Cluster can create the Secrets.
-        rendered = make_plan(topology, patches=patches, inline_secrets=True, stack=pulumi.get_stack())
+        rendered = make_plan(topology, patches=root, given=texts, inline_secrets=True, stack=pulumi.get_stack())
     except PlanError as error:
         missing = missing_secrets(config, error.plan.secrets) if error.plan else ()
-        raise validation_error([*error.findings, *missing]) from None
-    if errors := missing_secrets(config, rendered.secrets):
+        raise validation_error([*patch_errors, *error.findings, *missing]) from None
+    if errors := (*patch_errors, *missing_secrets(config, rendered.secrets)):
         raise validation_error(errors)
     bind_rendering(topology, rendered)
-    for warning in rendered.warnings:
-        pulumi.log.warn(warning)
+    for warning in (*rendered.warnings, *find_orphaned_sources(rendered.topology, texts, project_folder())):
+        pulumi.log.warn(str(warning))
     files = _read_secret_files(config, rendered.secrets)
     return RenderedStack(rendered.topology, rendered.schematics, rendered.patches, config, None, secret_files=files)
+
+
+def require_secrets(config: pulumi.Config, wanted: Mapping[str, str]) -> dict[str, str]:
+    """Return the values of those secrets that are in files. Raises ``pulumi.RunError`` if any secret is not set."""
+    if errors := missing_secrets(config, wanted):
+        raise validation_error(errors)
+    return _read_secret_files(config, wanted)
 
 
 def _read_secret_files(config: pulumi.Config, names: Iterable[str]) -> dict[str, str]:

@@ -12,7 +12,7 @@ import pulumi
 
 from talos_stacks.core.trees import map_strings, put, walk
 from talos_stacks.findings import NOTHING, Finding, Path, format_path
-from talos_stacks.state.own_program import TOPOLOGY
+from talos_stacks.state.own_program import PATCHES, TOPOLOGY
 from talos_stacks.topology import Topology, TopologyError, load
 from talos_stacks.topology.inputs import TopologyArgs
 from talos_stacks.topology.loader import output_kinds
@@ -196,7 +196,15 @@ def _to_plain(value: Any) -> Any:
 
 
 def topology_output(plan: RenderedStack) -> dict[str, Any]:
-    """Return the output of ``MachineSecrets``. It is secret, because a program may compute its `data` from anything."""
-    if plan.settings == with_shared_settings(read_config_object(default_config(), "cluster")):
+    """Return the outputs of ``MachineSecrets``. They are secret, because a program may compute them from anything."""
+    if is_in_stack_file(plan.settings) and not plan.program_patches:
         return {}
-    return {TOPOLOGY: pulumi.Output.secret(pulumi.UNKNOWN if plan.unknown else json.dumps(plan.settings, default=str))}
+    texts = {TOPOLOGY: pulumi.UNKNOWN if plan.unknown else json.dumps(plan.settings, default=str)}
+    if plan.program_patches:
+        texts[PATCHES] = json.dumps(plan.program_patches, sort_keys=True)
+    return {name: pulumi.Output.secret(text) for name, text in texts.items()}
+
+
+def is_in_stack_file(settings: Mapping[str, Any]) -> bool:
+    """Return whether a topology is the one in the stack's config."""
+    return bool(settings == with_shared_settings(read_config_object(default_config(), "cluster")))

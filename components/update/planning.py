@@ -100,7 +100,13 @@ class Planning:
         if given.is_plain:
             plan = self.draft
         else:
-            plan = prepare(self._config, topology=settings.values, opts=self._opts, unknown=settings.unknown)
+            plan = prepare(
+                self._config,
+                topology=settings.values,
+                patches=self._args.patches,
+                opts=self._opts,
+                unknown=settings.unknown,
+            )
             plan = with_own_parts(plan, self._args.secrets, self._args.images)
             loader.addresses.use(plan.topology)
         _announce_unknown(plan.unknown, self._config.unknown)

@@ -49,11 +49,15 @@ class StackFile(StackRef):
     """Whether the cluster is the one that the program's last update has stored in the state, and not the file's."""
     exported: Sequence[Mapping[str, Any]] | None = field(default=None, repr=False, compare=False)
     """The decrypted state, if it was read in search of that cluster. This saves the command a second export."""
+    program_patches: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The texts of the patches that the program passes, by path, if the state or the program was read."""
 
-    def with_stored_cluster(self, cluster: Mapping[str, Any]) -> Self:
+    def with_stored_cluster(self, cluster: Mapping[str, Any], patches: Mapping[str, str]) -> Self:
         """Return the stack with the program's topology in place of all that the file says about the cluster."""
         config = {**self.config, "cluster": cluster}
-        return replace(self, config=config, misread_values=(), lines={}, inherited={}, is_stored=True)
+        return replace(
+            self, config=config, misread_values=(), lines={}, inherited={}, is_stored=True, program_patches=patches
+        )
 
     def without_secrets(self) -> Self:
         """Return the stack for a command that uses no secret of the config, so that Pulumi need not decrypt that.

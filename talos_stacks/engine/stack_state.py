@@ -21,7 +21,7 @@ lazy from talos_stacks.project.release import describe_newer_state
 lazy from talos_stacks.state import StateIndex
 lazy from talos_stacks.state.deployed import DeployedState
 lazy from talos_stacks.state.machine_secrets import DeployedSecrets
-lazy from talos_stacks.state.own_program import cluster_urns, has_stored_topology, stored_topology
+lazy from talos_stacks.state.own_program import cluster_urns, has_stored_topology, stored_patches, stored_topology
 lazy from talos_stacks.state.resource import KINDS
 lazy from talos_stacks.topology import Topology
 lazy from talos_stacks.topology.node_ranges import mapping
@@ -38,8 +38,9 @@ def with_program_topology(
         return stack
     resources = export(stack)
     stack = replace(stack, exported=resources)
-    cluster = stored_topology(StateIndex(resources).cluster)
-    return stack if cluster is None else stack.with_stored_cluster(cluster)
+    state = StateIndex(resources).cluster
+    cluster = stored_topology(state)
+    return stack if cluster is None else stack.with_stored_cluster(cluster, stored_patches(state))
 
 
 def export_if_possible(stack: StackFile) -> backend.Resources:
@@ -161,8 +162,8 @@ class StackState:
         """
         if not (self._stack.has_own_program and has_stored_topology(self.resources().cluster)):
             return self._stack
-        cluster = stored_topology(self.decrypt().resources.cluster)
-        return self._stack.with_stored_cluster(cluster or {})
+        state = self.decrypt().resources.cluster
+        return self._stack.with_stored_cluster(stored_topology(state) or {}, stored_patches(state))
 
     def decrypt(self) -> DeployedState:
         """Return the cluster with its secrets, which are masked from now on. Raises CliError."""

@@ -104,19 +104,55 @@ def check_root(root: Path) -> Iterator[Finding]:
                 yield Finding(location, f"unknown folder {path.name}", _rename_hint(path.name, known))
 
 
+def check_source(source: str) -> tuple[str, str] | None:
+    """Return the message and hint for a path below patches/ at which no file would be read, or else None."""
+    *folders, name = parts = source.split("/")
+    if not all(part and part.isprintable() and not _IGNORED.fullmatch(part) for part in parts):
+        return "is not a valid path", "use a path below patches/, such as all/70-sysctls.yaml"
+    if folders == [MANIFESTS]:  # for include()
+        return None
+    if folders and folders[0] not in _TOP_FOLDERS:
+        return f"has the unknown folder {folders[0]}", _rename_hint(folders[0], _TOP_FOLDERS)
+    if not folders or len(folders) != (1 if folders[0] in ("all", "controlplane", "worker") else 2):
+        return "applies to no node", f"start it with {_LAYERS}"
+    if folders[0] == "platform" and folders[1] not in PLATFORMS:
+        return f"has the unknown folder {folders[1]}", _rename_hint(folders[1], PLATFORMS)
+    if _is_valid_name("/".join(folders), name.removesuffix(DISABLED)):
+        return None
+    if folders[0] == MANIFESTS:
+        return "is not a valid manifest name", _MANIFEST_NAME_HINT
+    return "is not a valid patch name", "end it with .yaml, or with .yaml.j2 for a Jinja template"
+
+
+def find_orphaned_sources(topology: Topology, sources: Iterable[str], project: Path) -> Iterator[Finding]:
+    """Report the patches of a program that are for a role, zone, node or stack that does not exist."""
+    known = _folder_names([topology])
+    if topology.stack in (stacks := stackfile.names(project)):  # Otherwise, other stacks may have no file either.
+        known["stack"] = set(stacks)
+    for source in sources:
+        folder, name, *_ = source.split("/")
+        if folder in known and name not in known[folder]:
+            hint = f"{_rename_hint(name, known[folder])}, or remove it" if known[folder] else "remove it"
+            yield Finding(Location(project_path(source)), f"applies to no node: there is no {folder} {name}", hint)
+
+
 def _schematic_hint(path: Path) -> str:
     return SCHEMATIC_HINT if "schematic" in path.name.lower() else ""
 
 
 def check_folder_names(root: Path, topologies: Collection[Topology]) -> Iterator[Finding]:
     """Report folders for a role, zone or node that none of the clusters has, as after a rename or a typo."""
+    for folder, known in _folder_names(topologies).items():
+        yield from _unknown_folders(root, folder, known, f"no stack has a {folder} called")
+
+
+def _folder_names(topologies: Collection[Topology]) -> dict[str, set[str]]:
     roles = {role.name for topology in topologies for role in topology.known_roles}
     zones = {name for topology in topologies for name in topology.zones}
     pending = [node for topology in topologies if topology.migration for node in topology.migration.later]
     nodes = {node.name for topology in topologies for node in (*topology.nodes, *topology.retiring)}
     nodes.update(node.name for node in pending)
-    for folder, known in (("role", roles), ("zone", zones), ("node", nodes)):
-        yield from _unknown_folders(root, folder, known, f"no stack has a {folder} called")
+    return {"role": roles, "zone": zones, "node": nodes}
 
 
 def check_stack_folders(root: Path, stacks: Collection[str]) -> Iterator[Finding]:

@@ -1,10 +1,11 @@
 """Build a plan from a stack file without Pulumi: load the topology, render the patches and run the checks."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 
+from talos_stacks.core.trees import map_strings, put
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machineconfig.cilium import CiliumSettings
 from talos_stacks.machineconfig.contracts.defaults import without_defaults
@@ -19,9 +20,16 @@ from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.pod_network import find_cilium
 from talos_stacks.machineconfig.render import render_node, render_nodes
 from talos_stacks.machineconfig.schematic import Schematic
-from talos_stacks.machineconfig.sources import Sources, TotalSizeError, find_unused_data, require_file_sizes
+from talos_stacks.machineconfig.sources import (
+    NO_PATCHES,
+    ProgramPatches,
+    Sources,
+    TotalSizeError,
+    find_unused_data,
+    require_file_sizes,
+)
 from talos_stacks.topology import Node, Topology, TopologyError, load
-from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
+from talos_stacks.topology.unknown_values import ALL_KNOWN, OutputKind, UnknownValues
 lazy from talos_stacks.machineconfig.checks import check_all
 lazy from talos_stacks.machineconfig.derived_patches import (
     with_kernel_arguments,
@@ -112,17 +120,20 @@ def make_plan(
     raw_cluster: object,
     *,
     patches: Path,
+    given: ProgramPatches = NO_PATCHES,
     inline_secrets: bool = False,
     stack: str = "",
     unknown: UnknownValues = ALL_KNOWN,
 ) -> Plan:
     """Load the stack file's ``cluster`` value, render its patches and check the result.
 
-    ``patches`` is the project's patches/ folder, which need not exist. The plan has placeholders instead of secrets.
+    ``patches`` is the project's patches/ folder, which need not exist, and ``given`` has the program's patches.
+    The plan has placeholders instead of secrets.
     ``inline_secrets`` leaves the Kubernetes Secrets in the machine configs. ``stack`` is the stack's name, which
     selects patches/stack/NAME/. Raises PlanError with every error.
     """
-    return plan_from_sources(raw_cluster, Sources(patches), inline_secrets=inline_secrets, stack=stack, unknown=unknown)
+    sources = Sources(patches, given)
+    return plan_from_sources(raw_cluster, sources, inline_secrets=inline_secrets, stack=stack, unknown=unknown)
 
 
 def plan_from_sources(
@@ -133,24 +144,68 @@ def plan_from_sources(
     before_checks: Callable[[Plan], object] | None = None,
     stack: str = "",
     unknown: UnknownValues = ALL_KNOWN,
+    only: Collection[str] = (),
 ) -> Plan:
     """Like ``make_plan``, for a given selection of patch files.
 
     ``before_checks`` gets the unchecked plan if all patches were rendered, to start work that runs beside the checks.
+    With ``only``, the plan has the patches of just these nodes.
     """
     try:
         topology = load(raw_cluster, stack=stack, unknown=unknown)
     except TopologyError as error:
         raise PlanError(error.findings) from None
-    plan, findings = _render(topology, sources, inline_secrets=inline_secrets)
+    plan, findings = _render(topology, sources, inline_secrets=inline_secrets, only=only)
     if before_checks and not findings:
         before_checks(plan)
     return _check(plan, findings, sources)
 
 
-def unchecked_plan(topology: Topology, root: Path) -> tuple[Plan, tuple[Finding, ...]]:
+def plan_with_unknown(
+    raw_cluster: object, sources: Sources, *, stack: str, unknown: UnknownValues, only: Collection[str] = ()
+) -> tuple[Plan, frozenset[Patch]]:
+    """Like ``plan_from_sources``, without the findings about unknown values. Also return ``find_unknown_patches``."""
+    errors: tuple[Finding, ...] = ()
+    try:
+        plan = plan_from_sources(raw_cluster, sources, stack=stack, unknown=unknown, only=only)
+    except PlanError as error:
+        if error.plan is None or len(error.plan.patches) < len(only or error.plan.topology.nodes):
+            raise
+        plan, errors = error.plan, error.findings
+    unknown_patches = find_unknown_patches(plan, sources)
+    if certain := certain_findings(plan, unknown_patches, errors):
+        raise PlanError(certain, plan)
+    return replace(plan, warned=certain_findings(plan, unknown_patches, plan.warned)), unknown_patches
+
+
+def unchecked_plan(
+    topology: Topology, root: Path, given: ProgramPatches = NO_PATCHES
+) -> tuple[Plan, tuple[Finding, ...]]:
     """Return a plan and its rendering errors. Use the plan to compare with running nodes, and never apply it."""
-    return _render(topology, Sources(root))
+    return _render(topology, Sources(root, given))
+
+
+def find_unknown_patches(plan: Plan, sources: Sources) -> frozenset[Patch]:
+    """Return the patches that read unknown `data`. A template may encode a value, so they are rendered with another."""
+    topology = plan.topology
+    paths = [path for path, kind in topology.unknown.paths.items() if kind is OutputKind.DATA]
+    if not paths:
+        return frozenset()
+    values = map_strings(str, topology.settings)
+    for path in paths:
+        put(values, path, "other.invalid")
+    other, _ = _render(load(values, stack=topology.stack, unknown=topology.unknown), sources, only=plan.patches.keys())
+    return _patches_of(plan) - _patches_of(other)
+
+
+def _patches_of(plan: Plan) -> frozenset[Patch]:
+    return frozenset(plan.withheld).union(*plan.patches.values())
+
+
+def certain_findings(plan: Plan, unknown_patches: Iterable[Patch], findings: Iterable[Finding]) -> tuple[Finding, ...]:
+    """Return the findings that hold for any values in place of the unknown ones."""
+    files = {patch.file for patch in unknown_patches}
+    return tuple(finding for finding in plan.topology.unknown.certain(findings) if finding.location.file not in files)
 
 
 def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Plan:
@@ -158,13 +213,15 @@ def checked_plan(plan: Plan, findings: tuple[Finding, ...], patches: Path) -> Pl
     return _check(plan, findings, Sources(patches))
 
 
-def _render(topology: Topology, sources: Sources, *, inline_secrets: bool = False) -> tuple[Plan, tuple[Finding, ...]]:
+def _render(
+    topology: Topology, sources: Sources, *, inline_secrets: bool = False, only: Collection[str] = ()
+) -> tuple[Plan, tuple[Finding, ...]]:
     schematics = {node.name: Schematic.of(topology.image_of(node)) for node in topology.nodes}
     try:
         require_file_sizes(topology, sources)
         manifests = build_manifest_patches(topology, sources, inline_secrets=inline_secrets)
         cilium = _cilium_behind_firewall(topology, sources, manifests)
-        patches, findings, warnings = render_nodes(topology, sources, cilium)
+        patches, findings, warnings = render_nodes(topology, sources, cilium, only)
     except TotalSizeError as error:
         return Plan(topology, schematics, {}), error.findings
     for node in topology.nodes:
@@ -212,7 +269,7 @@ def _check(plan: Plan, findings: tuple[Finding, ...], sources: Sources) -> Plan:
     # The checks also cover the withheld patches, and verify the stack keys that only those apply.
     withheld = {node.name: plan.withheld for node in topology.controlplanes}
     patches = {name: (*own, *withheld.get(name, ())) for name, own in plan.patches.items()}
-    checked = check_all(topology, patches, complete=not findings, sources=sources)
+    checked = check_all(topology, patches, complete=plan.is_complete and not findings, sources=sources)
     warnings = (*sources.warnings, *plan.warned, *checked.warnings, *find_unused_data(topology, sources))
     plan = replace(plan, warned=warnings)
     if errors := (*findings, *checked.errors):

@@ -2,7 +2,7 @@
 
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache, partial
 from pathlib import Path
@@ -26,11 +26,11 @@ _SECRET_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
 
 
 def render_nodes(
-    topology: Topology, sources: Sources, cilium: CiliumSettings | None = None
+    topology: Topology, sources: Sources, cilium: CiliumSettings | None = None, only: Collection[str] = ()
 ) -> tuple[dict[str, tuple[Patch, ...]], tuple[Finding, ...], tuple[Finding, ...]]:
     """Return the patches of each node that renders, by node name, then the errors and the warnings.
 
-    An error that affects several nodes is reported once. Raises TotalSizeError.
+    An error that affects several nodes is reported once. ``only`` selects some nodes by name. Raises TotalSizeError.
     """
     patches: dict[str, tuple[Patch, ...]] = {}
     findings: list[Finding] = []
@@ -38,7 +38,7 @@ def render_nodes(
     total = TotalSize("the rendered patches of all nodes", limits.STACK_PATCH_BYTES)
     counted: set[str] = set()
     variants: defaultdict[str, Variants[Patch]] = defaultdict(Variants)
-    for node in topology.nodes:
+    for node in map(topology.node, only) if only else topology.nodes:
         rendered = render_node(topology, node, sources, cilium, variants)
         total.add({patch.source: len(patch.text) for patch in rendered.patches if patch.text not in counted})
         counted.update(patch.text for patch in rendered.patches)

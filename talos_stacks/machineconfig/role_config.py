@@ -17,6 +17,7 @@ from talos_stacks.topology import Topology
 EXAMPLE_NODES = ("any-machine", "any-other-machine")
 _IDENTITY = ("all/10-hostname.yaml", "all/60-certificates.yaml")
 """Without these patches, the platform sets the hostname, and Talos puts the machine's addresses in its certificate."""
+_LEASE_HINTS = {"bare-metal": "set platform.talosPlatform", "proxmox": "set platform.dhcp"}
 _PINNED_HINT = (
     "keep it from this role; the built-in kubelet patch has the address with network.exactAddresses, and with IPv6"
 )
@@ -26,7 +27,8 @@ def with_example_nodes(topology: Topology, role: str, keys: Mapping[str, Any]) -
     """Return the topology's settings with two more nodes, which have the role and ``keys``. Raises FindingsError."""
     if not topology.platform.leases:
         message = "gives every machine a static address, which a config for a whole role cannot have"
-        raise FindingsError([Finding.at(("platform",), NOTHING, message, "set platform.talosPlatform")])
+        hint = _LEASE_HINTS.get(topology.platform.kind, "list each machine in `nodes`")
+        raise FindingsError([Finding.at(("platform",), NOTHING, message, hint)])
     addresses = list(islice(_free_addresses(topology, keys.get("zone")), len(EXAMPLE_NODES)))
     if len(addresses) < len(EXAMPLE_NODES):
         hint = "set it to the network that the new machines get their addresses from"
@@ -47,8 +49,9 @@ def _free_addresses(topology: Topology, zone: object) -> Iterator[str]:
     taken = {address for node in (*topology.nodes, *topology.retiring) for address in node.every_address}
     taken |= {*topology.network.vips, *topology.api_server.load_balancers}
     taken |= {gateway for _, site in topology.sites for gateway in site.gateways}
+    taken |= {topology.endpoint.address} if topology.endpoint.address else set()
     for offset in range(network.num_addresses - 2, 0, -1):
-        if network[offset] not in (*taken, topology.endpoint.address):
+        if network[offset] not in taken:
             yield str(network[offset])
 
 

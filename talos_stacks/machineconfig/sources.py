@@ -1,15 +1,23 @@
 """The patch files of a project: its own, plus the built-in patches that it neither overrides nor disables."""
 
+import os
 import re
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
+from types import MappingProxyType
 
 from talos_stacks.core import limits
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, nearest
 from talos_stacks.findings import Path as KeyPath
-from talos_stacks.machineconfig.built_in import built_in_patches, check_release, patch_id, uses_built_in_patches
+from talos_stacks.machineconfig.built_in import (
+    DISABLED,
+    built_in_patches,
+    check_release,
+    patch_id,
+    uses_built_in_patches,
+)
 from talos_stacks.machineconfig.charts import chart_path
 from talos_stacks.machineconfig.layers import (
     MANIFESTS,
@@ -28,6 +36,9 @@ from talos_stacks.project.lock import ProjectLock, read_lock
 from talos_stacks.topology import Topology
 lazy from talos_stacks.project.write_files import copy_tree
 
+type ProgramPatches = Mapping[str, str]
+"""The text of each patch that a program passes in place of a file, by its path below patches/."""
+NO_PATCHES: ProgramPatches = MappingProxyType({})
 _MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
 _READS_ANY_KEY = re.compile(
     r"\b(?:for|set|with)\b[^%]*\.data\b(?!\s*[.\[])|\.data\s*\||\.data\[\s*[^'\"\s]|\.data\.(?:items|keys|values)\b"
@@ -40,7 +51,7 @@ _SIZE_HINT = "remove files or make them smaller, and install large manifests aft
 class Sources:
     """The patch files of a project. Each is listed and read once, however many nodes are rendered.
 
-    A ``source`` is a path below patches/, whether the file is in the project or built in.
+    A ``source`` is a path below patches/, whether the patch is in the project, built in or passed by the program.
     """
 
     findings_in: Callable[[str], tuple[Finding, ...]]
@@ -56,11 +67,20 @@ class Sources:
     included: Callable[..., str]
     """Return a file for ``include()``, without rendering it. Raises TemplateRejectedError and TemplateRenderError."""
 
-    def __init__(self, root: Path, *, lock: ProjectLock | None = None, disabled: Collection[str] = ()) -> None:
+    def __init__(
+        self,
+        root: Path,
+        given: ProgramPatches = NO_PATCHES,
+        *,
+        lock: ProjectLock | None = None,
+        disabled: Collection[str] = (),
+    ) -> None:
         """Use the patches in ``root``, which need not exist.
 
         Args:
             root: The project's patches/ folder.
+            given: The program's patches, which count as files in ``root``. Those in the state of the last update may
+                have moved to files since, so a file wins.
             lock: Replaces the project's lock file.
             disabled: The sources of ``.disabled`` files to assume in addition to those in ``root``.
         """
@@ -74,13 +94,14 @@ class Sources:
         """Whether the built-in patches apply."""
         self._built_in = built_in_patches() if self.inherits else {}
         self._obsolete = frozenset(self._lock.obsolete_patches if self._lock else ())
-        self._assumed_disabled = disabled
+        self._given = {root / source: text for source, text in given.items() if not find_file(root, source)}
+        self._assumed_disabled = (*disabled, *(self._source(path) for path in self._given if path.suffix == DISABLED))
         self._template_errors: dict[Path, TemplateRenderError] = {}
         self.findings_in = cache(lambda folder: (*check_folder(root, folder), *self._check_disabled(folder)))
         self.own_files = cache(self._own_files)
         self.files = cache(self._merged_files)
         self.disabled_in = cache(self._disabled)
-        self.text = cache(_read)
+        self.text = cache(self._text)
         self.included = cache(self._include)
 
     @cached_property
@@ -103,12 +124,23 @@ class Sources:
 
     @property
     def templates(self) -> list[Path]:
+        """The templates that are files."""
         return [*sorted(self.root.rglob("*.j2")), *(path for path in self._built_in.values() if path.suffix == ".j2")]
+
+    def template_texts(self) -> list[str]:
+        """Return the text of all templates that can be read."""
+        given = (text for path, text in self._given.items() if path.suffix == ".j2")
+        return [*map(_read_or_skip, self.templates), *given]
+
+    def size(self, path: Path) -> int:
+        """Return the size of a patch in bytes, without reading its file."""
+        return len(self._given[path].encode(errors="replace")) if path in self._given else path.stat().st_size
 
     @property
     def manifest_folders(self) -> list[str]:
         built_in = (path.parent for source, path in self._built_in.items() if source.startswith(f"{MANIFESTS}/"))
-        return sorted({path.name for path in (*(self.root / MANIFESTS).glob("*/"), *built_in)})
+        given = (path.parent for path in self._given if path.parent.parent == self.root / MANIFESTS)
+        return sorted({path.name for path in (*(self.root / MANIFESTS).glob("*/"), *built_in, *given)})
 
     def is_built_in(self, path: Path) -> bool:
         return path in self._built_in_paths
@@ -146,8 +178,15 @@ class Sources:
     def _source(self, path: Path) -> str:
         return path.relative_to(self.root).as_posix()
 
+    def _text(self, path: Path) -> str:
+        if path not in self._given:
+            return _read(path)
+        _require_size(self.size(path))
+        return self._given[path]
+
     def _own_files(self, folder: str) -> dict[str, Path]:
-        sources = {self._source(path): path for path in patch_files_in(self.root, folder)}
+        given = (path for path in self._given if path.parent == self.root / folder and path.suffix != DISABLED)
+        sources = {self._source(path): path for path in (*patch_files_in(self.root, folder), *given)}
         return {source: path for source, path in sources.items() if source not in self._obsolete}
 
     def _merged_files(self, folder: str) -> tuple[tuple[Path, str], ...]:
@@ -191,6 +230,9 @@ class Sources:
                 f"includes a file outside patches/: {name}", "move the file to patches/manifests/"
             )
         source = path.relative_to(root).as_posix()
+        if self.root / source in self._given:
+            text = self.text(self.root / source)
+            return text if exact else text.rstrip("\n")
         if source in self._built_in and (source in self._obsolete or not path.exists()):
             path = self._built_in[source]
         if not path.is_file():
@@ -200,14 +242,25 @@ class Sources:
         return _read(path, exact=True) if exact else _read(path).rstrip("\n")
 
 
+def find_file(root: Path, source: str) -> str | None:
+    """Return the source of the project's file for the same patch as ``source``, as a template, disabled or plain."""
+    plain = patch_id(source)
+    names = (plain, f"{plain}.j2", f"{plain}{DISABLED}", f"{plain}.j2{DISABLED}")
+    return next((name for name in names if os.path.lexists(root / name)), None)
+
+
+def _require_size(size: int) -> None:
+    if size > MAX_OUTPUT_LENGTH:
+        raise TemplateRenderError(None, f"is larger than {MAX_OUTPUT_LENGTH} bytes", "make it smaller", always=True)
+
+
 def _folder_of(source: str) -> str:
     return source.rpartition("/")[0]
 
 
 def _read(path: Path, *, exact: bool = False) -> str:
     try:
-        if path.stat().st_size > MAX_OUTPUT_LENGTH:
-            raise TemplateRenderError(None, f"is larger than {MAX_OUTPUT_LENGTH} bytes", "make it smaller", always=True)
+        _require_size(path.stat().st_size)
         return path.read_bytes().decode() if exact else path.read_text(encoding="utf-8-sig")
     except UnicodeDecodeError:
         raise TemplateRenderError(None, "is not UTF-8 text", "save it as UTF-8") from None
@@ -226,7 +279,7 @@ def find_unused_data(topology: Topology, sources: Sources) -> Iterator[Finding]:
     for variable, path, data in _data_mappings(topology):
         for key in data:
             paths.setdefault((variable, key), (*path, "data", key))
-    text = "\n".join([*map(_read_or_skip, sources.templates), str(topology.manifests)]) if paths else ""
+    text = "\n".join([*sources.template_texts(), str(topology.manifests)]) if paths else ""
     if _READS_ANY_KEY.search(text):
         return
     words = set(re.findall(r"[\w-]+", text))
@@ -284,10 +337,10 @@ class TotalSize:
 
 def require_file_sizes(topology: Topology, sources: Sources) -> None:
     """Raise TotalSizeError if the files of a node, or those of all nodes, are too large. This reads none of them."""
-    in_folder = cache(lambda folder: _sizes(sources.files(folder)))
+    in_folder = cache(lambda folder: _sizes(sources, sources.files(folder)))
     charts = {chart_path(topology, name) for name in topology.manifests.charts}
     renderings = sources.own_files(f"{MANIFESTS}/{topology.name}")
-    manifests = _sizes((path, source) for source, path in renderings.items() if source in charts)
+    manifests = _sizes(sources, ((path, source) for source, path in renderings.items() if source in charts))
     for name in topology.manifests.folders:
         manifests |= in_folder(f"{MANIFESTS}/{name}")
     of_stack = dict(manifests)
@@ -300,7 +353,7 @@ def require_file_sizes(topology: Topology, sources: Sources) -> None:
     TotalSize("the patches and manifests of all nodes", limits.STACK_PATCH_BYTES).add(of_stack)
 
 
-def _sizes(files: Iterable[tuple[Path, str]]) -> dict[str, int]:
+def _sizes(sources: Sources, files: Iterable[tuple[Path, str]]) -> dict[str, int]:
     """A file that is too large by itself is never read, and gets its own error."""
-    sizes = {source: path.stat().st_size for path, source in files}
+    sizes = {source: sources.size(path) for path, source in files}
     return {source: size for source, size in sizes.items() if size <= MAX_OUTPUT_LENGTH}

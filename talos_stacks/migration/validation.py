@@ -6,7 +6,10 @@ from pathlib import Path
 
 from talos_stacks.findings import Finding
 from talos_stacks.lifecycle.snapshots.settings import check_recipients
-from talos_stacks.machineconfig import Plan, PlanError, make_plan
+from talos_stacks.machineconfig import Patch, Plan, PlanError, make_plan
+from talos_stacks.machineconfig.layers import find_orphaned_sources
+from talos_stacks.machineconfig.plan import certain_findings, find_unknown_patches
+from talos_stacks.machineconfig.sources import NO_PATCHES, ProgramPatches, Sources
 from talos_stacks.migration.kubeadm.preflight_inputs import preflight_errors
 from talos_stacks.migration.restricted_secrets import credential_warnings
 from talos_stacks.migration.secrets_source import SecretsSource, secrets_source
@@ -28,6 +31,8 @@ class Validation:
     errors: tuple[Finding, ...]
     warnings: tuple[Finding, ...] = ()
     secrets_source: SecretsSource | None = None
+    unknown_patches: frozenset[Patch] = frozenset()
+    """The rendered patches that would differ with other values for the unknown ones in `data`."""
 
 
 def validate_stack(
@@ -37,16 +42,17 @@ def validate_stack(
     *,
     stack: str = "",
     unknown: UnknownValues = ALL_KNOWN,
+    patches: ProgramPatches = NO_PATCHES,
 ) -> Validation:
     """Validate a stack file's ``cluster`` value, its patches and the other files that it names in ``project``.
 
     ``secrets`` holds the stack's secrets by key. A value is None if it is set but unreadable without the passphrase.
-    ``stack`` is the stack's name, which selects its own patches.
+    ``stack`` is the stack's name, which selects its own patches. Findings about the ``unknown`` values are left out.
     """
-    certain, doubtful = _misplaced_in_data(raw_cluster, project)
+    certain, doubtful = _misplaced_in_data(raw_cluster, project, patches)
     errors: list[Finding] = []
     try:
-        plan = make_plan(raw_cluster, patches=project / "patches", stack=stack, unknown=unknown)
+        plan = make_plan(raw_cluster, patches=project / "patches", given=patches, stack=stack, unknown=unknown)
     except PlanError as error:
         if error.plan is None:
             return Validation(None, with_misplaced([*certain, *doubtful], error.findings))
@@ -58,7 +64,13 @@ def validate_stack(
         warnings += source.warnings
     errors += (*check_recipients(topology), *preflight_errors(topology, project))
     warnings += credential_warnings(plan)
-    return Validation(plan, with_misplaced(certain, errors), tuple(warnings), source)
+    warnings += find_orphaned_sources(topology, patches, project) if patches else ()
+    errors = list(with_misplaced(certain, errors))
+    unknown_patches = find_unknown_patches(plan, Sources(project / "patches", patches)) if unknown else frozenset()
+    if unknown and plan.is_complete:  # If a patch was not rendered, its error has to stay.
+        errors = list(certain_findings(plan, unknown_patches, errors))
+        warnings = list(certain_findings(plan, unknown_patches, warnings))
+    return Validation(plan, tuple(errors), tuple(warnings), source, unknown_patches)
 
 
 def find_conflicts(topology: Topology, project: Path) -> Iterator[Finding]:
@@ -100,12 +112,14 @@ def _of_other_stacks[T: (Topology, Foundation)](
     return [(name, part) for name in names if name != stack for part in parts(name)]
 
 
-def _misplaced_in_data(raw_cluster: object, project: Path) -> tuple[list[Misplaced], list[Misplaced]]:
+def _misplaced_in_data(
+    raw_cluster: object, project: Path, patches: ProgramPatches
+) -> tuple[list[Misplaced], list[Misplaced]]:
     """Return the stack file keys in ``data`` that no template reads: the errors, and those that may be intended.
 
     A plain word with a text or a number, such as ``zone: a``, may be a note or a value for a later patch.
     """
     found = find_misplaced(raw_cluster, cluster_keys(raw_cluster))
-    unread = [key for key in found if key.in_data and not reads_data_key(project, str(key.path[-1]))]
+    unread = [key for key in found if key.in_data and not reads_data_key(project, str(key.path[-1]), patches)]
     doubtful = [key for key in unread if str(key.path[-1]).islower() and type(key.value) in (str, int)]
     return [key for key in unread if key not in doubtful], doubtful

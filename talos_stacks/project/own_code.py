@@ -1,7 +1,7 @@
 """The user's own program and templates: whether a project has them, and which keys they read."""
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from talos_stacks.project import DATA
@@ -25,9 +25,13 @@ def is_standard_program(path: Path) -> bool:
     return own.is_file() and digest(own.read_bytes()) in (*_EARLIER_PROGRAMS, digest((DATA / _PROGRAM).read_bytes()))
 
 
-def reads_data_key(project: Path, key: str) -> bool:
-    """Return whether a template may read a key of ``data``. One that uses ``data`` as a whole may read any."""
-    code = (part for text in _texts(project, "patches/**/*.j2") for part in _TEMPLATE_CODE.findall(text))
+def reads_data_key(project: Path, key: str, patches: Mapping[str, str]) -> bool:
+    """Return whether a template may read a key of ``data``. One that uses ``data`` as a whole may read any.
+
+    ``patches`` has the texts of the program's patches by path.
+    """
+    given = (text for source, text in patches.items() if source.endswith(".j2"))
+    code = (part for text in (*_texts(project, "patches/**/*.j2"), *given) for part in _TEMPLATE_CODE.findall(text))
     return any((match[1] or match[2] or key) == key for part in code for match in _DATA.finditer(part))
 
 

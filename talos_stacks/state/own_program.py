@@ -1,4 +1,4 @@
-"""What the state says about a program that the user has written: its machines and its topology."""
+"""What the state says about a program that the user has written: its machines, its topology and its patches."""
 
 import json
 from typing import Any
@@ -37,6 +37,11 @@ TOPOLOGY = "topology"
 An update stores it before it changes a node, so it says what is wanted, as a stack file does. It has the value of each
 Output, and its shared settings are merged.
 """
+PATCHES = "patches"
+"""The secret output beside it with the texts of the program's patches by path, as JSON.
+
+A program with patches stores its topology even if that is the stack file's, because no file describes its configs.
+"""
 
 
 def has_stored_topology(state: StateIndex) -> bool:
@@ -49,3 +54,9 @@ def stored_topology(state: StateIndex) -> dict[str, Any] | None:
     """Return the topology in a decrypted state, or None if the last update took its topology from the stack file."""
     text = state.outputs(tokens.MACHINE_SECRETS).get(TOPOLOGY)
     return json.loads(text) if isinstance(text, str) else None
+
+
+def stored_patches(state: StateIndex) -> dict[str, str]:
+    """Return the patches that the program has passed in the last update, from a decrypted state."""
+    text = state.outputs(tokens.MACHINE_SECRETS).get(PATCHES)
+    return json.loads(text) if isinstance(text, str) else {}

@@ -1,7 +1,7 @@
 """The identities that a stack expects of its machines, according to its state and to its files."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from talos_stacks.core.machine_identity import MachineIdentity, Roster
@@ -33,14 +33,15 @@ def desired_roster(plan: Plan) -> Roster:
     return Roster({node.name: (_desired_identity(plan, node),) for node in nodes})
 
 
-def roster_of_files(topology: Topology, patches: Path) -> Roster:
+def roster_of_files(topology: Topology, patches: Path, given: Mapping[str, str] | None = None) -> Roster:
     """Return the ``desired_roster`` of a project. An error in a patch must not block a repair, and is ignored.
 
     Rendering is slow, so it needs a patch of the project that names a field of the identity, or that prints anything.
+    ``given`` has the patches of the program.
     """
     folders = {folder for node in topology.nodes for folder in layer_folders(topology, node)}
-    if any(_may_render_identity(file) for folder in folders for file in patch_files_in(patches, folder)):
-        return desired_roster(unchecked_plan(topology, patches)[0])
+    if given or any(_may_render_identity(file) for folder in folders for file in patch_files_in(patches, folder)):
+        return desired_roster(unchecked_plan(topology, patches, given or {})[0])
     return Roster({node.name: (_default_identity(topology, node),) for node in (*topology.nodes, *topology.retiring)})
 
 

@@ -1,15 +1,21 @@
 """The machine config of a role, for the machines of an autoscaler."""
 
 import asyncio
+from unittest import mock
 
 import pulumi
 import pytest
 
 from talos_stacks import Cluster, ClusterArgs, run_with_mocks
+from talos_stacks.findings import FindingsError
+from talos_stacks.machineconfig import render
+from talos_stacks.machineconfig.role_config import EXAMPLE_NODES, with_example_nodes
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.topology import load
 from tests.components.library_guide import snippet
 from tests.components.mocked import run_program
 from tests.components.offline import no_network  # noqa: F401 - an autouse fixture
+from tests.e2e.support.small import small_cluster
 from tests.versions import CONTRACT_1_13, CONTRACT_1_14
 
 pytestmark = pytest.mark.slow
@@ -77,6 +83,20 @@ def test_config_has_the_rotated_secrets(tmp_path):
 def test_config_that_would_not_suit_every_machine_is_rejected(tmp_path, arguments, error):
     with pytest.raises(pulumi.RunError, match=f"(?s)machine_config.*{error}"):
         run(tmp_path, **arguments)
+
+
+@pytest.mark.parametrize(
+    ("kind", "hint"), [("bare-metal", "set platform.talosPlatform"), ("proxmox", "set platform.dhcp")]
+)
+def test_platform_with_static_addresses_names_its_own_key(kind, hint):
+    with pytest.raises(FindingsError, match=hint):
+        with_example_nodes(load(small_cluster(kind)), "worker", {})
+
+
+def test_config_renders_no_node_of_the_cluster_again(tmp_path):
+    with mock.patch.object(render, "render_node", wraps=render.render_node) as rendering:
+        run(tmp_path)
+    assert [call.args[1].name for call in rendering.call_args_list] == ["cp", *EXAMPLE_NODES]
 
 
 def test_update_hands_out_the_config_only_after_its_rollout(monkeypatch):

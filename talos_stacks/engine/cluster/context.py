@@ -169,7 +169,7 @@ def _expected_machines(stack: StackFile, topology: Topology, deployed: DeployedS
     recorded = recorded_roster(deployed) if deployed else Roster()
     if all(node.name in recorded.identities for node in (*topology.nodes, *topology.retiring)):
         return recorded
-    return recorded | roster_of_files(topology, stack.patches).without(recorded.identities)
+    return recorded | roster_of_files(topology, stack.patches, stack.program_patches).without(recorded.identities)
 
 
 def _compare_with_state(context: ClusterContext, deployed: DeployedState) -> ClusterContext:
@@ -222,7 +222,9 @@ def _other_cluster_name(context: ClusterContext, deployed: DeployedState) -> str
     recorded = _cluster_names(context.credentials.roster.only(deployed.nodes))
     if not recorded or context.topology.name in recorded:
         return ""
-    if recorded & _cluster_names(roster_of_files(context.topology, context.stack.patches)):
+    if recorded & _cluster_names(
+        roster_of_files(context.topology, context.stack.patches, context.stack.program_patches)
+    ):
         return ""
     return min(recorded)
 

@@ -177,7 +177,11 @@ def prepare(
     ``before_checks`` is that of ``plan_from_sources``.
     """
     planning = partial(
-        plan_from_sources, stack.cluster, Sources(stack.patches), before_checks=before_checks, stack=stack.name
+        plan_from_sources,
+        stack.cluster,
+        Sources(stack.patches, stack.program_patches),
+        before_checks=before_checks,
+        stack=stack.name,
     )
     return prepare_with(planning, stack, state)
 

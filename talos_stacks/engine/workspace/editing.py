@@ -38,7 +38,8 @@ def save_cluster(stack: StackFile, cluster: Mapping[str, Any]) -> None:
 
 def set_cluster_value(stack: StackFile, path: str, value: int | str) -> None:
     """Set a value in a stack's topology. ``path`` is relative to the ``cluster`` key. Raises CliError."""
-    if stack.is_stored:
+    # A program that passes only patches also stores the topology that it reads from the file.
+    if stack.is_stored and read(stack.name, stack.folder).config.get("cluster") != stack.cluster:
         raise CliError(f"the program holds the topology, so set {path} to {value} there, and run `talos-stacks up`")
     # Pulumi does not know the inherited values, except in the lab's copy of the file.
     if len(settings_files(stack.name, stack.folder)) > 1 and not os.environ.get(LAB_COPIES_VARIABLE):
