@@ -63,6 +63,8 @@ nav:
       - how-to/many-clusters.md
       - how-to/ci.md
       - how-to/library.md
+      - how-to/library-patches.md
+      - how-to/library-checks.md
       - how-to/own-machines.md
   - Recover:
       - how-to/troubleshooting.md

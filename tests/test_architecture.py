@@ -203,6 +203,7 @@ STARTS_A_PROCESS = re.compile(
 )
 OTHER_PROGRAMS = {
     "engine/approval.py": "Git",
+    "engine/declaration.py": "the user's program, under mocks",
     "engine/doctor/machine.py": "probes of the operating system",
     "migration/sources/secrets.py": "the tool of an imported project",
     "engine/login.py": "kubectl",

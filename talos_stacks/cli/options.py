@@ -10,6 +10,7 @@ lazy from talos_stacks.core.console.terminal import warn
 lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.engine.backend import decrypted_resources_if_available
 lazy from talos_stacks.engine.cluster.context import ClusterContext, open_context
+lazy from talos_stacks.engine.declaration import warn_of_caveats, with_declared_cluster
 lazy from talos_stacks.engine.stack import project_name
 lazy from talos_stacks.engine.stack_file import StackFile, read
 lazy from talos_stacks.engine.stack_state import with_program_topology
@@ -112,6 +113,14 @@ def selected_stacks(options: Options, *, clusters: bool = True) -> tuple[StackFi
     folder = resolve_project(options)
     files = (read(name, folder) for name in selected_stack_names(options))
     return tuple(file for file in files if options.stack or file.has_cluster or not clusters)
+
+
+def declared_stacks(options: Options) -> tuple[StackFile, ...]:
+    """Like ``selected_stacks``, with what the program declares in place of the files. Warns of what it cannot know."""
+    files = [with_declared_cluster(file) for file in selected_stacks(options, clusters=False)]
+    for file in files:
+        warn_of_caveats(file)
+    return tuple(file for file in files if options.stack or file.has_cluster)
 
 
 def selected_stack_names(options: Options) -> tuple[str, ...]:

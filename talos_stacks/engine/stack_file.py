@@ -14,11 +14,12 @@ from talos_stacks.core.errors import CliError
 from talos_stacks.core.internal_variables import LAB_COPIES_VARIABLE
 from talos_stacks.findings import Finding, secret_placeholder
 from talos_stacks.project import PROJECT, StackRef
-from talos_stacks.project.own_code import has_own_program
+from talos_stacks.project.own_code import PROGRAM, has_own_program
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.stackfile import KEYS, PARTS
 from talos_stacks.topology.stackfile.layers import ValueOrigins
 from talos_stacks.topology.stackfile.syntax import is_encrypted
+from talos_stacks.topology.unknown_values import ALL_KNOWN, UnknownValues
 
 IN_PROGRAM = "if the program holds the topology, make changes there, and check them with `talos-stacks preview`"
 """The hint of a command that reads only the stack file."""
@@ -30,7 +31,8 @@ class StackFile(StackRef):
 
     config: Mapping[str, Any] = field(repr=False)
     misread_values: tuple[Finding, ...] = ()
-    """Values in the cluster and foundation that Pulumi reads differently from how they are written."""
+    """Values in the cluster and foundation that Pulumi reads differently from how they are written, and the
+    invalid patches of the program."""
     unknown_keys: tuple[str, ...] = ()
     """Top-level keys that Pulumi does not know."""
     lines: Mapping[findings.Path, int] = field(default_factory=dict, repr=False)
@@ -51,6 +53,23 @@ class StackFile(StackRef):
     """The decrypted state, if it was read in search of that cluster. This saves the command a second export."""
     program_patches: Mapping[str, str] = field(default_factory=dict, repr=False)
     """The texts of the patches that the program passes, by path, if the state or the program was read."""
+    program_secrets: frozenset[str] = frozenset()
+    """The names of the secrets that the program passes."""
+    is_declared: bool = False
+    """Whether the cluster is the one that the program has declared under mocks, and not the file's."""
+    unknown: UnknownValues = ALL_KNOWN
+    """The values of that cluster that only substitute for Outputs."""
+    caveats: tuple[Finding, ...] = ()
+    """The warnings about what the program could not know under mocks."""
+
+    def with_declared_topology(self, cluster: Mapping[str, Any], unknown: UnknownValues) -> Self:
+        """Return the stack with the topology that the program has now. Only the file's own keys keep their lines."""
+        own = {path: line for path, line in self.lines.items() if self._is_own_key(path)}
+        config = {**self.config, "cluster": cluster}
+        return replace(self, config=config, lines=own, inherited={}, emptied=(), is_declared=True, unknown=unknown)
+
+    def _is_own_key(self, path: findings.Path) -> bool:
+        return bool(path) and (":" in str(path[0]) or path[0] in ("foundation", *self.unknown_keys))
 
     def with_stored_cluster(self, cluster: Mapping[str, Any], patches: Mapping[str, str]) -> Self:
         """Return the stack with the program's topology in place of all that the file says about the cluster."""
@@ -93,7 +112,7 @@ class StackFile(StackRef):
     @property
     def program_hints(self) -> list[str]:
         """The lines that follow the errors in the file's cluster, because a program may complete or replace it."""
-        if self.is_stored or not self.has_own_program:
+        if self.is_stored or self.is_declared or not self.has_own_program:
             return []
         if self.exported is None:
             return [f"this command reads only the stack file; {IN_PROGRAM}"]
@@ -110,11 +129,17 @@ class StackFile(StackRef):
 
     def is_missing(self, key: str) -> bool:
         """Return whether a config key is certain to be unset when the program runs."""
-        return not (self.has_environment or key in self.config or key in self.lab_keys)
+        return not (self.has_environment or key in {*self.config, *self.lab_keys, *self.program_secrets})
 
     def locate(self, finding: Finding) -> Finding:
         """Return a finding with the file and line of its value, or of the nearest parent."""
-        return self.origins.locate(finding)
+        location = finding.location
+        if not self.is_declared or self._is_own_key(location.path):
+            return self.origins.locate(finding)
+        if location.is_in_stack_file:
+            location = replace(location, file=PROGRAM)
+        message, hint, value = map(self.unknown.mask, (finding.message, finding.hint, finding.value))
+        return replace(finding, location=location, message=message, hint=hint, value=value)
 
     def format_findings(self, findings: Iterable[Finding]) -> str:
         return "\n".join(str(self.locate(finding)) for finding in findings)
@@ -155,7 +180,7 @@ def read(name: str, folder: Path) -> StackFile:
 
 def read_topology(stack: StackFile) -> topology.Topology:
     try:
-        return topology.load(stack.cluster, stack=stack.name)
+        return topology.load(stack.cluster, stack=stack.name, unknown=stack.unknown)
     except topology.TopologyError as error:
         raise CliError("\n".join([stack.format_findings(error.findings), *stack.program_hints])) from None
 

@@ -122,15 +122,11 @@ class Sources:
         """Warnings about patches from another release."""
         return tuple(check_release(self.root, self._lock, inherits=self.inherits))
 
-    @property
-    def templates(self) -> list[Path]:
-        """The templates that are files."""
-        return [*sorted(self.root.rglob("*.j2")), *(path for path in self._built_in.values() if path.suffix == ".j2")]
-
     def template_texts(self) -> list[str]:
         """Return the text of all templates that can be read."""
+        files = (*sorted(self.root.rglob("*.j2")), *(path for path in self._built_in.values() if path.suffix == ".j2"))
         given = (text for path, text in self._given.items() if path.suffix == ".j2")
-        return [*map(_read_or_skip, self.templates), *given]
+        return [*map(_read_or_skip, files), *given]
 
     def size(self, path: Path) -> int:
         """Return the size of a patch in bytes, without reading its file."""

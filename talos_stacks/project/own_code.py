@@ -7,9 +7,11 @@ from pathlib import Path
 from talos_stacks.project import DATA
 from talos_stacks.project.lock import digest
 
-_PROGRAM = "__main__.py"
+PROGRAM = "__main__.py"
 _EARLIER_PROGRAMS = ("3ffecba491a859ae", "988725e554e77080")
 """The digests of the programs that earlier releases wrote into projects. Add one when ``__main__.py`` changes."""
+_MODULES = ("*.py", "[!.]*/*.py", "src/*/*.py")
+_PATCHES_ARGUMENT = re.compile(r"(?:[(,]|^)\s*patches=|[(,]\s*patches\s*=(?!=)", re.MULTILINE)
 _TEMPLATE_CODE = re.compile(r"\{\{.*?\}\}|\{%.*?%\}", re.DOTALL)
 _DATA = re.compile(r"""\bdata\b(?:(?:\.get\(|\[)\s*["']([^"']+)["']|\.(\w+)\b(?!\())?""")
 
@@ -21,8 +23,13 @@ def has_own_program(folder: Path) -> bool:
 
 def is_standard_program(path: Path) -> bool:
     """Return whether the program in a file or a folder deploys the stack files and nothing else."""
-    own = path / _PROGRAM if path.is_dir() else path
-    return own.is_file() and digest(own.read_bytes()) in (*_EARLIER_PROGRAMS, digest((DATA / _PROGRAM).read_bytes()))
+    own = path / PROGRAM if path.is_dir() else path
+    return own.is_file() and digest(own.read_bytes()) in (*_EARLIER_PROGRAMS, digest((DATA / PROGRAM).read_bytes()))
+
+
+def passes_patches(project: Path) -> bool:
+    """Return whether the user's own program may pass patches to its cluster."""
+    return any(_PATCHES_ARGUMENT.search(text) for text in _texts(project, *_MODULES))
 
 
 def reads_data_key(project: Path, key: str, patches: Mapping[str, str]) -> bool:
@@ -40,7 +47,7 @@ def reads_config_key(project: Path, key: str) -> bool:
     call = re.compile(
         rf"""(?:\bsecret|\brequire\w*|\bget_\w+|(?i:config|cfg)\w*(?:\([^()]*\))?\.get)\(\s*["']{re.escape(key)}["']"""
     )
-    return any(call.search(text) for text in _texts(project, "patches/**/*.j2", "*.py", "[!.]*/*.py", "src/*/*.py"))
+    return any(call.search(text) for text in _texts(project, "patches/**/*.j2", *_MODULES))
 
 
 def _texts(project: Path, *patterns: str) -> Iterator[str]:

@@ -19,6 +19,7 @@ lazy from talos_stacks.project.ignored_files import restore_ignored_files
 lazy from talos_stacks.simulator import control, settings
 lazy from talos_stacks.simulator.errors import LabError
 lazy from talos_stacks.simulator.lab import lifecycle, proxmox
+lazy from talos_stacks.simulator.lab.declared import read_current, read_if_program_allows, read_with_program
 lazy from talos_stacks.simulator.lab.exec import execute, hints_for_lab
 lazy from talos_stacks.simulator.networking.namespace import NamespaceError
 lazy from talos_stacks.simulator.rehearsal import bringup, report
@@ -63,14 +64,17 @@ def _compatible_lab(lab: Selection) -> Run:
     return run
 
 
-def _lab_and_stack(lab: Selection) -> tuple[Run, StackFile]:
+def _lab_and_stack(lab: Selection, *, is_rehearsal: bool = False) -> tuple[Run, StackFile]:
     """Validate the LAB_* variables, and return the named lab with its stack file."""
     settings.check()
     restore_environment(lab.project)
     if problem := describe_older_python(lab.project):
         raise LabError(problem)
     restore_ignored_files(lab.project)
-    return _compatible_lab(lab), read(lab.stack, lab.project.resolve())
+    run, folder = _compatible_lab(lab), lab.project.resolve()
+    if is_rehearsal:
+        return run, read_with_program(lab.stack, folder)
+    return run, read_if_program_allows(lab.stack, folder, print_progress)
 
 
 def _running_lab(lab: Selection) -> Run:
@@ -106,10 +110,13 @@ def _rehearse(lab: Selection, from_rev: str, snapshot: str | None, identity: Pat
         if snapshot is None:
             if identity:
                 raise LabError("--identity decrypts a snapshot; add --snapshot FILE, or remove --identity")
-            return bringup.up(*_lab_and_stack(lab), _print, target=from_rev, verbose=verbose)
+            return bringup.up(*_lab_and_stack(lab, is_rehearsal=True), _print, target=from_rev, verbose=verbose)
         if from_rev:
             raise LabError("--snapshot creates the cluster from the working tree; remove --from-rev")
-        return bringup.rehearse_restore(*_lab_and_stack(lab), snapshot, identity, _print, verbose=verbose)
+        run, stack = _lab_and_stack(lab, is_rehearsal=True)
+        if stack.leaves_topology_to_program:
+            raise LabError("--snapshot needs the topology in the stack file, where the lab can name the snapshot")
+        return bringup.rehearse_restore(run, stack, snapshot, identity, _print, verbose=verbose)
 
 
 def _run(lab: Selection, command: Sequence[str]) -> int:
@@ -145,7 +152,7 @@ def _apply_variables(run: Run) -> None:
     """Report the variables that a running lab ignores. On request, restore the checks that a rehearsal left out."""
     lifecycle.report_ignored_variables(run, print_progress)
     if run.settings().get("fits_checks") and settings.is_enabled("LAB_HEALTH_CHECKS"):
-        lifecycle.choose_health_checks(run, read(run.stack, Path(run.settings()["root"])))
+        lifecycle.choose_health_checks(run, read_current(run))
 
 
 def _status(lab: Selection) -> int:

@@ -15,6 +15,7 @@ lazy from talos_stacks.cli.output.reports import print_checks
 lazy from talos_stacks.core.console.hints import address_hints_to
 lazy from talos_stacks.core.console.terminal import colorize, print_json, print_lines, warn
 lazy from talos_stacks.core.environment import job_variable
+lazy from talos_stacks.engine.declaration import with_declared_cluster
 lazy from talos_stacks.engine.stack_file import read
 lazy from talos_stacks.engine.workspace.checks import (
     StackResult,
@@ -26,12 +27,11 @@ lazy from talos_stacks.engine.workspace.checks import (
     unguarded_workflows,
 )
 lazy from talos_stacks.engine.workspace.lasting_storage import check_lasting_storage
-lazy from talos_stacks.findings import Finding, format_path, join_names, plural
+lazy from talos_stacks.findings import Finding, FindingsError, format_path, join_names, plural
 lazy from talos_stacks.machineconfig.checks import CHECKS, finding_key
 lazy from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 lazy from talos_stacks.migration.exposed_secrets import KeysInGit
 lazy from talos_stacks.project import ignored_stack_files, revisions
-lazy from talos_stacks.topology.stackfile import StackFileError
 
 _ABOUT = """Validate stacks as a preview would, but from their files alone. All findings are reported at once, each
 with its file, line, node, value and fix.
@@ -45,6 +45,9 @@ The command checks:
   - files in patches/ that no node reads
   - each node's rendered patches and final machine config, also with Talos's own validator if
     talosctl is on PATH
+
+If your own program has the topology or passes patches, the command runs it under mocks, also in the
+revision of --from-rev.
 
 Without --stack, it also reports patches for stacks, nodes and zones that do not exist. It then warns about
 patches that are empty for every node, and about addresses, VMs and other things that two stacks share.
@@ -137,7 +140,7 @@ def _with_stack_in_hints(result: StackResult) -> StackResult:
 def _read_and_check(
     name: str, folder: Path, revision: Callable[[], Path], keys: KeysInGit, options: CheckOptions
 ) -> StackResult:
-    known = cache(lambda: findings_in_revision(name, revision()) if options.from_rev else set())
+    known = cache(lambda: findings_in_revision(name, revision(), folder) if options.from_rev else set())
 
     def is_known(finding: Finding) -> bool:
         if options.from_rev and finding.check == KEY_IN_GIT:
@@ -145,9 +148,9 @@ def _read_and_check(
         return finding_key(finding) in known()
 
     try:
-        file = read(name, folder)
+        file = with_declared_cluster(read(name, folder))
         result = check_stack(file, without_secrets=options.without_secrets, is_known=is_known, keys=keys)
-    except StackFileError as error:
+    except FindingsError as error:
         return StackResult(name, error.findings)
     if result.plan and job_variable():
         result = replace(

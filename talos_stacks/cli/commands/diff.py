@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -49,6 +50,7 @@ lazy from talos_stacks.engine.configs.render_folders import (
 )
 lazy from talos_stacks.engine.configs.render_folders import read as read_folders
 lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
+lazy from talos_stacks.engine.declaration import needs_program, warn_of_caveats, with_declared_cluster
 lazy from talos_stacks.engine.stack_file import StackFile, read
 lazy from talos_stacks.findings import FindingsError, plural
 lazy from talos_stacks.lifecycle.health.installation import reconfigure_hint
@@ -158,10 +160,12 @@ def _compare_revisions(options: DiffOptions, from_rev: str) -> Comparison:
     folder = resolve_project(options)
     with revisions.tree(folder, from_rev) as old, revisions.tree(folder, options.to_rev) as new:
         names = [options.stack] if options.stack else sorted({*stackfile.names(old), *stackfile.names(new)})
+        if options.to_rev:
+            names = [name for name in names if _can_compare_without_program(name, (old, new), options)]
         pairs = [
             (
-                _prepare_revision(name, old, from_rev),
-                _prepare_revision(name, new, options.to_rev or "working tree"),
+                _prepare_revision(name, old, from_rev, folder),
+                _prepare_revision(name, new, options.to_rev or "working tree", folder),
             )
             for name in names
         ]
@@ -174,11 +178,27 @@ def _compare_revisions(options: DiffOptions, from_rev: str) -> Comparison:
         return _filter_nodes(options, [diff for pair in pairs for diff in _compare_stacks(*pair)]), secrets, []
 
 
-def _prepare_revision(name: str, folder: Path, revision: str) -> PreparedStack | None:
+def _can_compare_without_program(name: str, folders: Iterable[Path], options: DiffOptions) -> bool:
+    """The new revision may be a stranger's, and naming it must not run its code."""
+    with suppress(FindingsError):  # The comparison reports it.
+        if any(name in stackfile.names(folder) and needs_program(read(name, folder)) for folder in folders):
+            problem = (
+                f"{name} is not compared, because that would run the program of {options.to_rev}; if you trust that"
+                " revision, check it out and omit --to-rev"
+            )
+            if options.stack:
+                raise CliError(problem)
+            warn(problem)
+            return False
+    return True
+
+
+def _prepare_revision(name: str, folder: Path, revision: str, project: Path) -> PreparedStack | None:
     if name not in stackfile.names(folder):
         return None
     try:
-        file = read(name, folder)
+        file = with_declared_cluster(read(name, folder), project)
+        warn_of_caveats(file)
         return prepare(file) if file.has_cluster else None
     except (CliError, FindingsError) as error:
         raise CliError(f"{revision}: {error}") from None

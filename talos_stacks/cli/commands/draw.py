@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from talos_stacks.cli.decorators import command, stack_option
-lazy from talos_stacks.cli.options import Options, resolve_project, selected_stacks
+lazy from talos_stacks.cli.options import Options, declared_stacks, resolve_project
 lazy from talos_stacks.cli.output.diagram import Diagram, build_diagram
 lazy from talos_stacks.core.console.terminal import print_json, print_result, print_verbatim
 lazy from talos_stacks.core.errors import CliError
@@ -42,12 +42,10 @@ def run(options: Options, write: bool) -> int:
             raise CliError("--write draws all stacks; omit --stack")
         path = resolve_project(options) / DOCUMENT
         path.parent.mkdir(exist_ok=True)
-        path.write_text(
-            "\n\n".join([_PAGE_HEADER, *render_sections(selected_stacks(options))]) + "\n", encoding="utf-8"
-        )
+        path.write_text("\n\n".join([_PAGE_HEADER, *render_sections(_known_stacks(options))]) + "\n", encoding="utf-8")
         print_result(f"wrote {path}")
         return 0
-    diagrams = [_load_diagram(stack) for stack in selected_stacks(options)]
+    diagrams = [_load_diagram(stack) for stack in _known_stacks(options)]
     if options.output == "json":
         print_json([diagram.to_json() for diagram in diagrams])
     elif options.output == "text":
@@ -55,6 +53,14 @@ def run(options: Options, write: bool) -> int:
     else:
         print_verbatim("\n".join(diagram.mermaid() for diagram in diagrams).removesuffix("\n"))
     return 0
+
+
+def _known_stacks(options: Options) -> list[StackFile]:
+    """Return the selected stacks. A diagram would show the substitute of an Output as a real value."""
+    stacks = declared_stacks(options)
+    if options.stack and stacks[0].unknown:
+        raise CliError(f"{options.stack} cannot be drawn, because its topology has Outputs")
+    return [stack for stack in stacks if not stack.unknown]
 
 
 def render_sections(stacks: Iterable[StackFile]) -> Iterator[str]:

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from talos_stacks.cli.decorators import command, output_option, stack_option
-lazy from talos_stacks.cli.options import Options, selected_stacks
+lazy from talos_stacks.cli.options import Options, declared_stacks
 lazy from talos_stacks.core.console.terminal import colorize, print_json, print_verbatim
 lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.core.secrets.formats import has_secret_object
@@ -59,14 +59,12 @@ def run(options: Options, node_name: str, path: str) -> int:
         hint = f"; similar paths: {with_all_markers(', '.join(similar))}" if similar else ""
         raise CliError(f"{node.name} has no value at {path}, and no patch deletes one{hint}")
     if options.output == "json":
-        print_json(
-            {"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]},
-            verbatim=True,
-        )
+        result = {"node": node.name, "stack": prepared.stack, "entries": [_to_json(entry) for entry in entries]}
+        print_json(map_strings(prepared.file.unknown.mask, result), verbatim=True)
         return 0
     for entry in entries:
         for line in _format_entry(entry):
-            print_verbatim(line)
+            print_verbatim(prepared.file.unknown.mask(line))
     return 0
 
 
@@ -125,7 +123,7 @@ def _is_at(location: ConfigPath, text: str) -> bool:
 
 def _select_stack(options: Options, node_name: str) -> StackFile:
     """Return the stack that --stack names, or the only one that has the node."""
-    stacks = selected_stacks(options)
+    stacks = declared_stacks(options)
     if len(stacks) == 1:
         return stacks[0]
     matches = [stack for stack in stacks if node_name in set(_node_names(stack.cluster))]

@@ -11,7 +11,7 @@ lazy import json
 import click
 
 from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
-from talos_stacks.cli.options import Options, resolve_project, selected_stacks
+from talos_stacks.cli.options import Options, declared_stacks, resolve_project
 from talos_stacks.core.trees import once_per_object
 lazy from talos_stacks.core.console.terminal import print_json, print_result, warn
 lazy from talos_stacks.core.errors import CliError
@@ -22,7 +22,7 @@ lazy from talos_stacks.engine.configs.compare import rendered_side
 lazy from talos_stacks.engine.configs.render_folders import Rendering, Staging
 lazy from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 lazy from talos_stacks.engine.stack_file import StackFile
-lazy from talos_stacks.findings import plural
+lazy from talos_stacks.findings import format_path, plural
 lazy from talos_stacks.machineconfig.model import Patch
 lazy from talos_stacks.machineconfig.paths import format_config_path
 lazy from talos_stacks.machineconfig.placeholder import placeholder_bundle, with_all_markers
@@ -48,7 +48,10 @@ removed. With --node, the files of other nodes are kept.
 Secrets appear as placeholders, such as <certs.os.key> and <secret registryPassword>. --show-secrets
 reads the real values from the Pulumi state and the stack's config, and before the first update from
 `secrets.importFrom`. Only you can then read the files, and <node>/secrets.json lists the paths of the
-secrets."""
+secrets.
+
+If your own program has the topology or passes patches, the command runs it under mocks. An Output
+appears as its key, such as <endpoint>, and rendering.json lists those keys."""
 _EPILOG = """examples:
   talos-stacks render                          # all stacks, into out/<stack>
   talos-stacks render --stack lab --out /tmp/a
@@ -80,7 +83,7 @@ class RenderOptions(Options):
 @output_option()
 def run(options: RenderOptions) -> int:
     """Render the selected stacks, either all or none."""
-    stacks = selected_stacks(options)
+    stacks = declared_stacks(options)
     if options.node and len(stacks) > 1:
         raise CliError("--node needs --stack, because node names are specific to a stack")
     summaries: list[dict[str, Any]] = []
@@ -135,6 +138,11 @@ def _render_stack(stack: StackFile, staging: Staging, options: RenderOptions) ->
 
 def _prepare_with_secrets(stack: StackFile) -> PreparedStack:
     prepared = prepare(stack)
+    if stack.unknown or stack.program_secrets.intersection(prepared.plan.secrets):
+        raise CliError(
+            f"the configs of {stack.name} have values that only its program's real run knows; omit --show-secrets, or"
+            f" write the deployed configs with `talos-stacks export --stack {stack.name}`"
+        )
     try:
         deployed = stack_state.read(stack)
     except stack_state.NotDeployedError:
@@ -147,11 +155,13 @@ def _prepare_with_secrets(stack: StackFile) -> PreparedStack:
 
 def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, str]:
     """Return the content of each file of a rendering, by relative path."""
-    hide = (lambda text: text) if options.show_secrets else cache(with_all_markers)
+    unknown = prepared.file.unknown
+    hide = (lambda text: text) if options.show_secrets else cache(lambda text: unknown.mask(with_all_markers(text)))
     manifest = {
         "stack": prepared.stack,
         "secrets": "shown" if options.show_secrets else "redacted",
         "origins": options.origins,
+        **({"unknown": [format_path(path) for path in unknown.paths]} if unknown else {}),
     }
     files = {render_folders.MANIFEST: _json(manifest)}
     if objects := prepared.kubernetes_secrets():
@@ -174,7 +184,9 @@ def _render_files(prepared: PreparedStack, options: RenderOptions) -> dict[str, 
         if options.show_secrets:
             files[f"{node.name}/{render_folders.SECRETS}"] = _json(secrets)
         if origins:
-            files[f"{node.name}/{render_folders.ORIGINS}"] = _json({**origins_table(origins), "secret": secrets})
+            files[f"{node.name}/{render_folders.ORIGINS}"] = unknown.mask(
+                _json({**origins_table(origins), "secret": secrets})
+            )
     return files
 
 

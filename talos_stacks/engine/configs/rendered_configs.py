@@ -29,7 +29,7 @@ from talos_stacks.machineconfig.placeholder import (
     resolve_patch_secrets,
     with_all_markers,
 )
-from talos_stacks.machineconfig.plan import plan_from_sources
+from talos_stacks.machineconfig.plan import plan_from_sources, plan_with_unknown
 from talos_stacks.machineconfig.provenance.origins import Origins, trace_origins
 from talos_stacks.machineconfig.provenance.trace import Origin
 from talos_stacks.machineconfig.sources import Sources
@@ -176,13 +176,13 @@ def prepare(
 
     ``before_checks`` is that of ``plan_from_sources``.
     """
-    planning = partial(
-        plan_from_sources,
-        stack.cluster,
-        Sources(stack.patches, stack.program_patches),
-        before_checks=before_checks,
-        stack=stack.name,
-    )
+    cluster, sources = stack.cluster, Sources(stack.patches, stack.program_patches)
+
+    def planning() -> Plan:
+        if stack.unknown:
+            return plan_with_unknown(cluster, sources, stack=stack.name, unknown=stack.unknown)[0]
+        return plan_from_sources(cluster, sources, before_checks=before_checks, stack=stack.name)
+
     return prepare_with(planning, stack, state)
 
 
@@ -197,7 +197,9 @@ def prepare_with(planning: Callable[[], Plan], stack: StackFile, state: Deployed
 
 
 def _stack_error(stack: StackFile, errors: Sequence[str]) -> CliError:
-    return CliError("\n".join([f"{stack.path.name}: {plural(len(errors), 'error')}", *errors, *stack.program_hints]))
+    subject = f"the program of {stack.name}" if stack.is_declared else stack.path.name
+    lines = [f"{subject}: {plural(len(errors), 'error')}", *errors, *stack.program_hints]
+    return CliError(stack.unknown.mask("\n".join(lines)))
 
 
 def _secret_errors(plan: Plan, state: DeployedState) -> Iterator[str]:

@@ -12,11 +12,12 @@ from typing import Any
 
 from talos_stacks.core import limits
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.declaration import with_declared_cluster
 from talos_stacks.engine.passphrase import empty_passphrase, given_passphrase
 from talos_stacks.engine.stack_file import IN_PROGRAM, StackFile, read
 from talos_stacks.engine.workspace.foundations import check_cluster_foundation, foundation_findings
 from talos_stacks.engine.workspace.stack_order import check_stack_order
-from talos_stacks.findings import NOTHING, Finding, Location, nearest, secret_placeholder
+from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, nearest, secret_placeholder
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import by_node, finding_key, split_findings
 from talos_stacks.machineconfig.checks.waivers import is_waived
@@ -32,6 +33,7 @@ from talos_stacks.migration.exposed_secrets import KeysInGit, plaintext_secrets
 from talos_stacks.migration.restricted_secrets import program_credentials
 from talos_stacks.migration.validation import find_conflicts, validate_stack
 from talos_stacks.project import PROJECT, stack_names
+from talos_stacks.project.own_code import reads_config_key
 from talos_stacks.topology import Topology, TopologyError, load, stackfile
 from talos_stacks.topology.claims import duplicate_claims
 from talos_stacks.topology.platforms import PLATFORMS, platform_secrets
@@ -63,11 +65,13 @@ class StackResult:
     has_cluster: bool = True
 
 
-def findings_in_revision(name: str, folder: Path) -> set[str]:
-    """Return the keys of a stack's findings in the files of a Git revision."""
+def findings_in_revision(name: str, folder: Path, project: Path) -> set[str]:
+    """Return the keys of a stack's findings in ``folder``, which has the files of a Git revision of the project."""
+    if name not in stackfile.names(folder):
+        return set()
     try:
-        findings = check_stack(read(name, folder)).findings if name in stackfile.names(folder) else ()
-    except StackFileError:  # such a stack was not deployed
+        findings = check_stack(with_declared_cluster(read(name, folder), project)).findings
+    except FindingsError:  # such a stack was not deployed
         return set()
     return {finding_key(part) for finding in findings for part in by_node(finding)}
 
@@ -93,14 +97,22 @@ def check_stack(
         remaining += (*key_warnings(file, None), *foundation_warnings)
         return _finish_result(file, None, remaining, (*key_errors(file, None), *findings, *new))
     secrets = dict.fromkeys((*file.config, *file.lab_keys))
-    validation = validate_stack(file.config["cluster"], file.folder, secrets, stack=file.name)
+    validation = validate_stack(
+        file.config["cluster"],
+        file.folder,
+        secrets,
+        stack=file.name,
+        unknown=file.unknown,
+        patches=file.program_patches,
+    )
     plan, findings = validation.plan, (*findings, *validation.errors)
     if plan is None:
-        hints = [Finding(Location(), "only the stack file was checked", IN_PROGRAM)] if file.has_own_program else []
-        return _finish_result(file, None, hints, findings)
+        hints = [Finding(Location(), "only the stack file was checked", IN_PROGRAM)] if file.program_hints else []
+        return _finish_result(file, None, (*file.caveats, *hints), findings)
     missing = tuple(missing_secrets(file, plan))
     new, remaining = split_findings((*validation.warnings, *exposed_secrets(file, plan, keys)), is_known)
     warnings = (
+        *file.caveats,
         *file.emptied,
         *remaining,
         *foundation_warnings,
@@ -110,8 +122,8 @@ def check_stack(
     )
     errors = (
         *key_errors(file, plan),
-        *check_cluster_foundation(file, plan.topology),
-        *check_stack_order(file, plan.topology),
+        *file.unknown.certain(check_cluster_foundation(file, plan.topology)),
+        *(() if file.is_declared else check_stack_order(file, plan.topology)),
         *findings,
         *new,
     )
@@ -163,7 +175,7 @@ def cross_stack_warnings(plans: Mapping[str, Plan | None], root: Path) -> Iterat
     valid = {name: plan for name, plan in plans.items() if plan is not None}
     topologies = {name: plan.topology for name, plan in valid.items()}
     for first, second in combinations(topologies.values(), 2):
-        yield from duplicate_claims(first, second)
+        yield from first.unknown.certain(second.unknown.certain(duplicate_claims(first, second)))
     for topology in topologies.values():
         yield from check_copied_nodes(root, topology, topologies.values())
     if len(valid) == len(plans):
@@ -284,7 +296,7 @@ def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]
         known |= {SNAPSHOT_IDENTITY_KEY, RECOVERED_SECRETS_KEY, *plan.secrets, *platform_secrets(plan.topology)}
         known |= {MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} if plan.topology.secrets.import_from is not None else set()
     for key in file.config if plan is None or plan.is_complete else ():
-        if key not in known and ":" not in key:
+        if key not in known and ":" not in key and not (file.is_declared and reads_config_key(file.folder, key)):
             yield key, nearest(key, known)
 
 

@@ -52,8 +52,9 @@ def digest_inputs(folder: Path, stack: str, *, with_program: bool) -> str:
 
 
 def named_schematics(folder: Path, stack: str) -> set[str]:
-    """Return everything in a stack's settings and the patches that has the form of a schematic id."""
-    files = filter(os.path.isfile, (*settings_files(stack, folder), *_files_below(folder / "patches")))
+    """Return everything in a stack's settings, patches and program that has the form of a schematic id."""
+    paths = (*settings_files(stack, folder), *_files_below(folder / "patches"), *folder.glob("*.py"))
+    files = filter(os.path.isfile, paths)
     return {match.decode() for file in files for match in re.findall(rb"\b[0-9a-f]{64}\b", file.read_bytes())}
 
 

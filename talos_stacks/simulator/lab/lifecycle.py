@@ -27,8 +27,8 @@ lazy from talos_stacks.simulator.kubeadm.description import (
     read_cluster_configuration,
     runs_older_etcd,
 )
+lazy from talos_stacks.simulator.lab import declared, project
 lazy from talos_stacks.simulator.lab import exec as plugins
-lazy from talos_stacks.simulator.lab import project
 lazy from talos_stacks.simulator.lab.overrides import check_bmcs, check_guests, guests_of, hosted_stacks
 lazy from talos_stacks.simulator.networking import namespace
 lazy from talos_stacks.simulator.run import FORMAT, SETTINGS_FILE, Run
@@ -54,7 +54,9 @@ def should_isolate(stack: StackFile, log: Callable[[str], None]) -> bool:
     if stack.kubeadm:
         raise LabError(f"{stack.path.name} has a kubeadm cluster, which needs an isolated network, but {reason}")
     if stack.leaves_topology_to_program:  # The program may have any addresses, also those of real machines.
-        raise LabError(f"{stack.path.name} has no cluster, so its lab needs an isolated network, but {reason}")
+        raise LabError(
+            f"the program of {stack.name} has its topology, so its lab needs an isolated network, but {reason}"
+        )
     non_loopback = namespace.needs_namespace(stack.addresses)
     if non_loopback:
         raise LabError(
@@ -138,7 +140,8 @@ def choose_health_checks(run: Run, stack: StackFile) -> None:
 
 
 def _update(run: Run, stack: StackFile, log: Log) -> None:
-    run.save(root=str(stack.path.parent))
+    declared.require_isolation(run, stack)
+    run.save(root=str(stack.path.parent), declaration=declared.to_settings(stack))
     _write_environment(run, stack, _real_pulumi(log))
     if run.settings()["kubernetes"]:
         _ensure_kubernetes(stack, log)  # an upgrade may need another minor version
@@ -176,6 +179,8 @@ def _create(run: Run, stack: StackFile, log: Log, snapshot: str, upcoming: Stack
         stack=run.stack,
         root=str(stack.path.parent),
         upcoming=str(upcoming.path.parent) if upcoming else "",
+        declaration=declared.to_settings(stack),
+        upcoming_declaration=declared.to_settings(upcoming),
         sealed=isolated,
         outer=namespace.namespace_id("self") if isolated else "",
         etcd=str(etcd),

@@ -20,7 +20,7 @@ from typing import Any
 from talos_stacks.core.files import replace_file
 from talos_stacks.core.trees import value_at
 from talos_stacks.engine.locks import hold
-from talos_stacks.machineconfig.sources import Sources
+from talos_stacks.machineconfig.sources import NO_PATCHES, Sources
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.emit import dump
 from talos_stacks.machinery.yaml.load import load
@@ -30,10 +30,11 @@ from talos_stacks.simulator.cloud.objectstorage import scaleway_keys
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.fake_providers.store import Store
 from talos_stacks.simulator.lab import exec as plugins
+from talos_stacks.simulator.lab.declared import DeclaredStack, read_current, require_isolation
 from talos_stacks.simulator.lab.overrides import Passphrase, fit_checks, guests_of, hosted_stacks, redirect_bmcs
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
-from talos_stacks.simulator.stackfile import StackError, StackFile, read, strings_in
+from talos_stacks.simulator.stackfile import StackError, StackFile, strings_in
 from talos_stacks.simulator.tools.kubernetes import find_programs, version_in
 from talos_stacks.topology import stackfile
 from talos_stacks.topology.platforms import PLATFORMS
@@ -256,16 +257,21 @@ def required_secrets(stack: StackFile, root: Path) -> dict[str, str]:
     platform_secrets = PLATFORMS[stack.platform].secrets if stack.platform in PLATFORMS else ()
     names = {name: _SECRET_FORMATS.get(name, "{value}") for name in platform_secrets}
     names |= dict.fromkeys(stack.passphrases, "{value}")
-    if not stack.cluster:
+    cluster, given = stack.cluster, NO_PATCHES
+    if isinstance(stack, DeclaredStack):
+        cluster, given = cluster or stack.declaration.cluster or {}, stack.declaration.patches
+    if not cluster:
         return names
     traits = TALOS_PLATFORMS.get(str(stack.location.get("talosPlatform")))
     of_vip = {traits.vip.secret: "{value}"} if stack.vips and traits and traits.vip and traits.vip.secret else {}
-    templates = (template.read_text(encoding="utf-8") for template in Sources(root / "patches").templates)
-    for text in (*templates, *strings_in(stack.cluster)):  # chart values use secret() too
+    for text in (
+        *Sources(root / "patches", given).template_texts(),
+        *strings_in(cluster),
+    ):  # chart values use secret() too
         for name in _SECRET_CALL.findall(text):
             names.setdefault(name, _SECRET_FORMATS.get(name, "{value}"))
     if names.keys() - {*platform_secrets, *stack.passphrases, *_SECRET_FORMATS}:
-        for name, value in formatted_secrets(stack.cluster, root / "patches", stack=stack.name).items():
+        for name, value in formatted_secrets(cluster, root / "patches", given=given, stack=stack.name).items():
             names[name] = _SECRET_FORMATS.get(name) or value.replace("{", "{{").replace("}", "}}")
     return of_vip | names
 
@@ -303,7 +309,8 @@ def main(arguments: list[str]) -> int:
     run = Run(arguments[0])
     try:
         settings = run.settings()
-        stack = read(run.stack, Path(settings["root"]))
+        stack = read_current(run)
+        require_isolation(run, stack)
         if settings["kubernetes"] and not find_programs(stack.kubernetes):
             # The isolated network has no access to downloads.
             raise LabError(

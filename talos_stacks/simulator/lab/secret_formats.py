@@ -26,6 +26,7 @@ from talos_stacks.machineconfig.paths import leaves
 from talos_stacks.machineconfig.placeholder import has_placeholder, resolve_patch_secrets, secrets_in, with_markers
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.machineconfig.redaction import is_manifest_entry
+from talos_stacks.machineconfig.sources import NO_PATCHES, ProgramPatches
 from talos_stacks.machinery import ConfigError, KeyPair
 from talos_stacks.machinery.checks.problems import is_address, is_prefix
 from talos_stacks.machinery.pem import write_key
@@ -158,10 +159,12 @@ def _key_pair() -> KeyPair:
     return create_ca(ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC), "lab")
 
 
-def formatted_secrets(cluster: Any, patches: Path, *, stack: str = "") -> dict[str, str]:
+def formatted_secrets(
+    cluster: Any, patches: Path, *, given: ProgramPatches = NO_PATCHES, stack: str = ""
+) -> dict[str, str]:
     """Return a value for each such secret, by name. An invalid stack has none, and its update reports the errors."""
     try:
-        plan, _ = unchecked_plan(load(cluster, stack=stack), patches)
+        plan, _ = unchecked_plan(load(cluster, stack=stack), patches, given)
         return _secret_data(plan) | _Search(plan).run()
     except TopologyError, ConfigError:
         return {}

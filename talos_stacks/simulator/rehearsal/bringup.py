@@ -24,6 +24,7 @@ from talos_stacks.simulator import control, journal
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import JournalEvent
 from talos_stacks.simulator.lab import lifecycle
+from talos_stacks.simulator.lab.declared import read_with_program
 from talos_stacks.simulator.lab.exec import execute
 from talos_stacks.simulator.lab.history import Deployment, has_changes, is_deployed
 from talos_stacks.simulator.lab.lifecycle import Log
@@ -43,7 +44,7 @@ from talos_stacks.simulator.rehearsal.base import (
 from talos_stacks.simulator.rehearsal.narrative import Failure, Kind, Outcome, Stage
 from talos_stacks.simulator.rehearsal.update import deploy, first_defect, simulator_failure
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.stackfile import StackError, StackFile, read
+from talos_stacks.simulator.stackfile import StackError, StackFile
 from talos_stacks.state.erasures import Descriptions
 lazy from talos_stacks.simulator.machine.invariants import QUORUM
 
@@ -168,7 +169,7 @@ class _Rehearsal:
     def _read(self, base: Base) -> StackFile:
         """Return the base's stack file. Raises LabError if the lab cannot use it."""
         try:
-            committed = read(self.stack.name, base.folder)
+            committed = read_with_program(self.stack.name, base.folder)
             for layer in committed.deploy_order:
                 lifecycle.check_platform(layer)
         except (LabError, StackError) as error:

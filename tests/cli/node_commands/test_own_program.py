@@ -2,17 +2,18 @@
 
 import json
 from pathlib import Path
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from talos_stacks.core import tokens
-from talos_stacks.engine import backend
+from talos_stacks.engine import backend, stack_file
 from talos_stacks.engine.status import collect
+from talos_stacks.engine.workspace.editing import set_cluster_value
 from talos_stacks.lifecycle.inspection.effects import Inspection
 from talos_stacks.lifecycle.rollout.changes import NodeState, compare_cluster
 from talos_stacks.state.differences import Differences
-from talos_stacks.state.own_program import TOPOLOGY
+from talos_stacks.state.own_program import PATCHES, TOPOLOGY
 from talos_stacks.state.report import ProgramReport
 from talos_stacks.state.update_records import BEGUN, begun_output
 from talos_stacks.topology import load
@@ -187,11 +188,31 @@ def test_rotation_says_what_to_set_in_the_program(run, pulumi_cli, store):
 
 
 @pytest.mark.parametrize("file", ["none", "partial"])
-@pytest.mark.parametrize("command", ["check", "render --stack lab --out out", "raise-contract", "cost"])
+@pytest.mark.parametrize("command", ["raise-contract", "cost"])
 def test_command_that_reads_only_the_file_points_to_the_program(run, store, command, file):
     store(file=file)
     code, out, err = run(*command.split())
     assert code and "if the program holds the topology" in " ".join((out + err).split())
+
+
+@pytest.mark.parametrize("command", ["check", "render --stack lab --out out"])
+def test_partial_cluster_in_the_file_points_to_the_program(run, store, command):
+    store(file="partial")
+    code, out, err = run(*command.split())
+    assert code and "if the program holds the topology" in " ".join((out + err).split())
+
+
+def test_diff_renders_the_stored_patches(run, store):
+    store(**{PATCHES: secret(json.dumps({"node/w1/70-own.yaml": "machine: {sysctls: {vm.swappiness: '7'}}"}))})
+    code, out, err = run("diff", "--node", "w1")
+    assert code == 2 and "vm.swappiness" in out and "patches/node/w1/70-own.yaml" in out, out + err
+
+
+def test_rotation_edits_the_file_if_the_program_passes_only_patches(monkeypatch):
+    monkeypatch.setattr(backend, "set_value", set_value := Mock())
+    stack = stack_file.read("lab", Path.cwd())
+    set_cluster_value(stack.with_stored_cluster(stack.cluster, {"all/70-a.yaml": ""}), "secrets.rotations.talos", 1)
+    assert set_value.call_args.args[1:] == ("cluster.secrets.rotations.talos", 1)
 
 
 @pytest.mark.parametrize("is_retained", [False, True])

@@ -138,7 +138,7 @@ def test_missing_real_plugins_are_reported(lab: Lab, tmp_path: Path) -> None:
 def test_stack_without_a_cluster_requires_a_namespace(lab: Lab) -> None:
     (lab.project / "Pulumi.trial.yaml").write_text("config: {}\n")
     result = lab.in_process("start", "trial", LAB_NETWORK="loopback")
-    assert "has no cluster, so its lab needs an isolated" in result.stderr
+    assert "has its topology, so its lab needs an isolated" in result.stderr
 
 
 def test_run_needs_a_command(lab: Lab) -> None:

@@ -13,9 +13,11 @@ lazy from talos_stacks.cli.output.confirm import confirm
 lazy from talos_stacks.cli.output.reports import diff_lines, section
 lazy from talos_stacks.core.console.hints import DATA, address_command
 lazy from talos_stacks.core.console.terminal import colorize, print_result
+lazy from talos_stacks.core.errors import CliError
 lazy from talos_stacks.core.secrets.formats import PRIVATE_KEY
 lazy from talos_stacks.engine.contract_raise.patches import ManualEdit
 lazy from talos_stacks.engine.contract_raise.plan import RaisePlan, plan_raise, target_contract
+lazy from talos_stacks.engine.declaration import with_declared_cluster
 lazy from talos_stacks.findings import join_names, plural, show
 lazy from talos_stacks.machineconfig import Plan
 lazy from talos_stacks.machineconfig.contracts.file_edits import Edit, write
@@ -172,6 +174,10 @@ def _plaintext_secrets(plan: Plan) -> set[str]:
 @yes_option
 def run(options: Options, to: str | None, accept: Sequence[str], dry_run: bool) -> int:
     stack = selected_stack(options)
+    if stack.has_cluster and with_declared_cluster(stack).program_patches:
+        raise CliError(
+            f"the program of {stack.name} passes patches, which this command cannot rewrite; move them to files"
+        )
     plan = plan_raise(stack, target_contract(stack, to), accept)
     if not plan.is_raise and not plan.edits:
         print_result(f"{stack.name} has contract {plan.contract} already")

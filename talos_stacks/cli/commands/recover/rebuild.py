@@ -1,6 +1,7 @@
 """Rebuild a lost state: store the running cluster's secrets in the stack's config, and run an update that imports."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -18,13 +19,14 @@ from talos_stacks.engine import backend, recovery, stack_state
 from talos_stacks.engine.backend import CORRUPT_STATE
 from talos_stacks.engine.cluster.context import load_topology, run_async
 from talos_stacks.engine.cluster.running_configs import RunningConfig, fetch_configs, read_talosconfig
+from talos_stacks.engine.declaration import with_declared_cluster
 from talos_stacks.engine.labs import resume_command
 from talos_stacks.engine.passphrase import ask_for_passphrase
 from talos_stacks.engine.ports import port_access
 from talos_stacks.engine.ports.port_forwards import Purpose
 from talos_stacks.engine.stack import NO_STACK, PulumiStack
 from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.findings import join_names, plural
+from talos_stacks.findings import FindingsError, join_names, plural
 from talos_stacks.lifecycle.health import etcd
 from talos_stacks.lifecycle.health.polling import COMMAND_PROBE, label
 from talos_stacks.machinery import Bundle, parse_configuration
@@ -88,9 +90,11 @@ def rebuild(target: PulumiStack, options: Options, talosconfig: Path, *, force: 
         raise CliError(f"{stack.path.name} has a foundation, which cannot be imported; see {_VM_MANUAL}")
     _require_subnet_of_forwards(stack, topology)
     _confirm(stack, target, topology, yes=options.yes)
-    bundle = _read_through_gateway(
-        target, topology, roster_of_files(topology, stack.patches).for_updates(), credentials
-    )
+    patches: Mapping[str, str] = {}
+    with suppress(FindingsError):  # A program that fails under mocks must not block a recovery.
+        patches = with_declared_cluster(stack).program_patches
+    roster = roster_of_files(topology, stack.patches, patches).for_updates()
+    bundle = _read_through_gateway(target, topology, roster, credentials)
     _prepare_state(stack, target, deployment, bundle, force=force)
     if left := stack.format_findings(check_rebuildable(topology)):
         raise CliError(

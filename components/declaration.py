@@ -1,0 +1,136 @@
+"""Run a project's program under mocks, and print what it passes to its ``Cluster``.
+
+``talos_stacks.engine.declaration`` starts this module in the project's folder, with the name of the stack.
+"""
+
+import json
+import os
+import runpy
+import socket
+import sys
+import traceback
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any, NoReturn, TextIO, override
+from unittest.mock import patch
+
+import pulumi
+from pulumi.runtime import MockCallArgs, MockResourceArgs, Mocks
+from pulumi.runtime.config import CONFIG
+
+from talos_stacks.engine.declaration import FAILURE_HINT, Declaration, Problem
+from talos_stacks.engine.stack_file import IN_PROGRAM
+from talos_stacks.project import PROJECT
+from talos_stacks.project.own_code import PROGRAM
+
+from . import cluster
+from .cluster_args import ClusterArgs
+from .inputs.patches import read_patches
+from .inputs.project_folder import project_folder, use_project_folder
+from .inputs.topology import is_in_stack_file, read_given
+from .testing import run_with_mocks
+
+_LAB_PACKAGE = "lab:"
+"""Starts the types of the lab's provider, which creates simulated machines."""
+
+
+class _Run(Mocks):
+    """One run of the program. It ends the process at the cluster, so that nothing waits for pending resources."""
+
+    def __init__(self, folder: Path, result: TextIO) -> None:
+        self._folder, self._result = folder, result
+        self._calls: list[str] = []
+        self._has_lab_resources = False
+
+    @override
+    def new_resource(self, args: MockResourceArgs) -> tuple[str | None, dict[Any, Any]]:
+        return None, {}
+
+    @override
+    def call(self, args: MockCallArgs) -> tuple[dict[Any, Any], list[tuple[str, str]] | None]:
+        self._calls.append(args.token)
+        return {}, []
+
+    def run_program(self) -> None:
+        pulumi.runtime.register_stack_transformation(self._note_resource)
+        try:
+            with patch.object(cluster, "Planning", self._report_cluster):
+                runpy.run_path(str(self._folder / PROGRAM), run_name="__main__")
+        except (Exception, SystemExit) as error:
+            self.fail(error)
+
+    def fail(self, error: BaseException) -> NoReturn:
+        """Report an exception at the last line of the project's own code that it has passed."""
+        frames = [(Path(frame.filename), frame.lineno) for frame in traceback.extract_tb(error.__traceback__)]
+        own = [frame for frame in frames if frame[0].is_relative_to(self._folder) and not _is_installed(frame[0])]
+        path, line = own[-1] if own else (self._folder / PROGRAM, None)
+        text = str(error) if isinstance(error, pulumi.RunError) else f"{type(error).__name__}: {error}"
+        message = f"fails under mocks: {' '.join(text.split())}"
+        self.end(Declaration(problems=[(path.relative_to(self._folder).as_posix(), line, message, FAILURE_HINT)]))
+
+    def end(self, declaration: Declaration) -> NoReturn:
+        json.dump(asdict(declaration), self._result, default=str)
+        self._result.flush()
+        os._exit(0)
+
+    def _note_resource(self, args: pulumi.ResourceTransformationArgs) -> None:
+        self._has_lab_resources |= args.type_.startswith(_LAB_PACKAGE)
+
+    def _report_cluster(self, args: ClusterArgs, _opts: object) -> NoReturn:
+        """Every Output counts as unknown, because a value from a mock is not the real one."""
+        use_project_folder(args.folder)
+        if project_folder() != self._folder:
+            message = "gives its cluster another `folder` than the project's, whose patches this command reads"
+            self.end(Declaration(problems=[(PROGRAM, None, message, IN_PROGRAM)]))
+        given = read_given(args.topology)
+        draft = given.draft()
+        patches, errors = read_patches(args.patches, self._folder)
+        problems: list[Problem] = [(error.location.file, None, error.message, error.hint) for error in errors]
+        has_unknown_address = any(path[:1] == ("nodes",) and path[2] == "address" for path in given.outputs)
+        declaration = Declaration(
+            cluster=draft.values,
+            is_in_stack_file=given.is_plain and is_in_stack_file(draft.values),
+            patches=patches,
+            secrets=[*args.config_secrets, *_keys_in_own_namespace(args)],
+            outputs=[(path, kind.name) for path, kind in draft.unknown.paths.items()],
+            substitutes=sorted(draft.unknown.texts),
+            invented=dict(draft.unknown.invented_texts),
+            has_machines=bool(given.machines) or has_unknown_address or self._has_lab_resources,
+            calls=sorted(set(self._calls)),
+            problems=problems,
+        )
+        self.end(declaration)
+
+
+def _keys_in_own_namespace(args: ClusterArgs) -> list[str]:
+    namespace = args._config.name
+    keys = (key.partition(":") for key in CONFIG.get())
+    return [name for prefix, _, name in keys if prefix == namespace != PROJECT]
+
+
+def _is_installed(file: Path) -> bool:
+    return "site-packages" in file.parts
+
+
+def _reject_network(event: str, arguments: tuple[Any, ...]) -> None:
+    """Keep a client library in the program from reaching real infrastructure. This is no sandbox for hostile code."""
+    is_sending = event in ("socket.connect", "socket.sendto") and arguments[0].family != socket.AF_UNIX
+    if is_sending or event in ("socket.getaddrinfo", "socket.gethostbyname"):
+        raise PermissionError("this command gives the program no network")
+
+
+def main(stack: str) -> None:
+    result = os.fdopen(os.dup(sys.stdout.fileno()), "w", encoding="utf-8")
+    os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # What the program prints must not get into the result.
+    sys.addaudithook(_reject_network)
+    folder = Path.cwd().resolve()
+    run = _Run(folder, result)
+    try:
+        run_with_mocks(run.run_program, stack=stack, folder=folder, mocks=run)
+    except Exception as error:  # from a callback of the program
+        run.fail(error)
+    run.end(Declaration())
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
