@@ -17,6 +17,7 @@ from talos_stacks.simulator.image_factory.images import Registry
 from talos_stacks.simulator.journal import Journal, JournalEvent
 from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 from talos_stacks.simulator.kubeadm.machine import KubeadmMachine
+from talos_stacks.simulator.lab.declared import read_current
 from talos_stacks.simulator.lab.history import is_deployed, named_schematics
 from talos_stacks.simulator.lab.overrides import available_presets, checks_in
 from talos_stacks.simulator.lab.targets import TargetInvariants
@@ -157,7 +158,7 @@ class Simulator:
 
     def _dhcp_address(self, mac: str) -> str:
         """Return the DHCP reservation for a MAC address, from the current stack file."""
-        address = read(self.run.stack, Path(self.run.settings()["root"])).reservations.get(mac.lower())
+        address = read_current(self.run).reservations.get(mac.lower())
         if not address:
             raise ValueError(f"no DHCP reservation for {mac}: no node in the stack file has this MAC address")
         return address

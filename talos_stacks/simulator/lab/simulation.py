@@ -21,9 +21,10 @@ from urllib.parse import urlsplit
 from talos_stacks.core.process import tune_garbage_collector
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import Details, JournalEvent
+from talos_stacks.simulator.lab.server import Simulator, listen
 from talos_stacks.simulator.networking import external_network, namespace
 from talos_stacks.simulator.run import Run
-from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile, read
+from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile
 lazy from talos_stacks.simulator.cloud import objectstorage, proxmox, scaleway
 lazy from talos_stacks.simulator.cloud.openstack import api
 lazy from talos_stacks.simulator.image_factory.factory import Factory, serve
@@ -31,9 +32,9 @@ lazy from talos_stacks.simulator.image_factory.images import Registry
 lazy from talos_stacks.simulator.kubeadm.cluster import KubeadmCluster
 lazy from talos_stacks.simulator.kubeadm.description import lacks_encryption_keys, read_cluster_spec
 lazy from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment
+lazy from talos_stacks.simulator.lab.declared import read_current, read_upcoming
 lazy from talos_stacks.simulator.lab.defects import recording_defects
 lazy from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
-lazy from talos_stacks.simulator.lab.server import Simulator, listen
 lazy from talos_stacks.simulator.machine.pki import issue_server_certificate
 lazy from talos_stacks.simulator.networking.loadbalancer import start_load_balancer
 lazy from talos_stacks.simulator.tools.kubernetes import version_in
@@ -158,8 +159,8 @@ def main(arguments: list[str]) -> int:
     os.umask(0o077)
     tune_garbage_collector(50_000)  # a garbage collection pauses all machines
     try:
-        stack = read(run.stack, Path(settings["root"]))
-        upcoming = read(run.stack, Path(settings["upcoming"])) if settings.get("upcoming") else stack
+        stack = read_current(run)
+        upcoming = read_upcoming(run) or stack
         ports = external_network.server_ports((stack, upcoming))
         if settings["sealed"]:
             _isolate(run, stack, upcoming)
