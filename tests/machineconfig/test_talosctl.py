@@ -113,7 +113,7 @@ def test_hanging_talosctl_is_a_finding(tmp_path: Path, monkeypatch: pytest.Monke
     folder = install(tmp_path / "bin", monkeypatch)
     program = folder / "talosctl"
     program.write_text(program.read_text().replace("config = ", "import time; time.sleep(60); config = "))
-    assert talosctl._client_version(str(program)) > (1, 0), "cache the version before lowering the timeout"
+    assert talosctl.client_version(str(program)) > (1, 0), "cache the version before lowering the timeout"
     monkeypatch.setattr(talosctl, "_TIMEOUT", 1)
     lines = plan_errors(tmp_path, {})
     assert lines == (

@@ -35,7 +35,7 @@ def check_with_talosctl(finals: Iterable[FinalConfig]) -> Iterator[Finding]:
     """Reject a config that fails talosctl validate, if talosctl is on PATH and is not older than the cluster."""
     program = shutil.which("talosctl")
     finals = tuple(finals)
-    if program is None or not finals or _client_version(program) < _required_version(finals[0]):
+    if program is None or not finals or client_version(program) < _required_version(finals[0]):
         return
     cache: dict[tuple[str, str], tuple[str, ...]] = {}
     for final in finals:
@@ -89,7 +89,7 @@ def _parse_errors(output: str) -> Iterator[str]:
 
 
 @lru_cache(maxsize=4)
-def _client_version(program: str) -> tuple[int, int]:
+def client_version(program: str) -> tuple[int, int]:
     result = _run(program, "version", "--client", "--short")
     match = _VERSION.search(result.stdout + result.stderr) if result else None
     return (int(match[1]), int(match[2])) if match else (0, 0)
