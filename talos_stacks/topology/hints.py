@@ -60,6 +60,8 @@ _PROXMOX_HINTS = (_PCI_HINT, _OTHER_HINTS["agent"], _OTHER_HINTS["machine"])
 """Hints that apply only to Proxmox VE."""
 _PROXMOX_KEYS = frozenset(("pci", "mapping", "pciMappings"))
 """Keys that show that a mapping belongs to a Proxmox VE stack."""
+_KEYS_OF_ROLES = ("labels", "taints")
+"""Keys that users expect on a node. Moving one to the role would change its other nodes too."""
 _AMBIGUOUS_DISK_KEYS = ("name", "modalias")
 """Talos disk selector keys whose values many disks share."""
 _HEALTH_CHECK_HINTS = {
@@ -100,6 +102,11 @@ def key_hint(key: str, keys: Collection[str]) -> str | None:
     """Return the hint for a key from another tool. ``keys`` are the valid keys at that location."""
     if "wwid" in keys and key in _AMBIGUOUS_DISK_KEYS:
         return "remove it, because many disks can share it: select a disk by busPath, serial or wwid"
+    if key in _KEYS_OF_ROLES and "role" in keys and "address" in keys:
+        return (
+            f"set the {key} of one node in a patch in patches/node/NAME/, or those of all nodes of a role in"
+            f" roles.NAME.{key} (docs/how-to/patch-recipes.md#labels-taints-and-annotations)"
+        )
     if "holdFor" in keys and key in _HEALTH_CHECK_HINTS:
         return _HEALTH_CHECK_HINTS[key]
     hint = _KEY_HINTS.get(_normalize(key))

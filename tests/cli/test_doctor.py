@@ -20,6 +20,7 @@ from talos_stacks.engine.doctor.machine import (
     check_plugins,
     check_proxy,
     check_pulumi,
+    check_tools,
     check_virtualenv,
 )
 from talos_stacks.engine.doctor.results import CheckTarget
@@ -237,3 +238,13 @@ def test_older_python_in_the_project_is_named_before_a_lab_starts(checkout, run)
     assert finding.severity is Severity.ERROR and "has Python 3.14" in finding.message
     code, _, err = run("rehearse", "--stack", "lab")
     assert code == 1 and "has 3.14; run `talos-stacks update`" in err
+
+
+@pytest.mark.parametrize(("older_by", "is_reported"), [(2, True), (0, False), (-1, False)])
+def test_talosctl_that_is_older_than_the_nodes_is_reported(tmp_path, monkeypatch, older_by, is_reported):
+    topology = load(small_cluster("bare-metal"))
+    talos = topology.versions.talos
+    script(tmp_path / "bin/talosctl", f"echo Talos v1.{talos.minor - older_by}.0")
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    results = [result for result in check_tools(CheckTarget(tmp_path, None, topology)) if result.check == "talosctl"]
+    assert [(it.severity, it.hint) for it in results] == [(Severity.WARNING, f"install talosctl {talos}")] * is_reported

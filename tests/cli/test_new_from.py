@@ -68,7 +68,7 @@ def other_value(key, value):
         return re.sub(r"\d+(?= |$)", lambda octet: str(int(octet[0]) + 60), addresses[0])
     if re.fullmatch(r"[\da-f-]{36}", value):
         return f"abcd{value[4:]}"
-    return value.replace("://", "://second-")
+    return "gpu1" if key.endswith(".mapping") else value.replace("://", "://second-")
 
 
 def test_copy_keeps_comments_and_order_and_has_no_secret(project, run):
@@ -102,6 +102,22 @@ def test_listed_values_are_enough_for_a_copy_without_findings(source, project, r
     assert code == 0, err
     _, out, err = run("check", "--without-secrets")
     assert "second: no findings" in out and "used in both" not in err
+
+
+@pytest.mark.parametrize(
+    ("answer", "host", "is_shared"), [("none", "", False), ("gpu0", "", True), ("gpu0", "pve9", False)]
+)
+def test_copy_asks_for_the_pci_device_and_check_warns_if_one_host_has_it_twice(project, run, answer, host, is_shared):
+    shutil.copy(ROOT / "Pulumi.homelab.yaml", project)
+    shutil.copytree(ROOT / "patches/node/talos-gpu-01", project / "patches/node/talos-gpu-01")
+    answers = {key: other_value(key, value) for key, value in needed(run, "homelab").items()}
+    (key,) = (key for key in answers if key.endswith(".pci[0].mapping"))
+    answers |= {key: answer, **({"platform.host": host} if host else {})}
+    code, _, err = run("new", "second", "--from", "homelab", *options(answers))
+    assert code == 0, err
+    assert ("pci:" in (project / "Pulumi.second.yaml").read_text()) == (answer != "none")
+    code, _, err = run("check", "--without-secrets")
+    assert (code, "nodes.pci.mapping: gpu0 of " in err) == (0, is_shared), err
 
 
 def test_cluster_key_may_lack_its_namespace(project, run):

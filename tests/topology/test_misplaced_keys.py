@@ -117,3 +117,11 @@ def test_legitimate_keys_are_accepted(added: str, tmp_path: Path) -> None:
     template = "{% if cluster.data.get('rollout') %}\nmachine: {env: {slow: 'yes'}}\n{% endif %}\n"
     (tmp_path / "patches" / "all" / "70-slow.yaml.j2").write_text(template)
     assert errors_of(f"{BASE}{added}\n", tmp_path, patches=True) == []
+
+
+@pytest.mark.parametrize(("key", "value"), [("labels", {"disk": "fast"}), ("taints", {"storage": "true:NoSchedule"})])
+def test_key_of_a_role_on_a_node_points_to_a_patch_for_that_node(key: str, value: object) -> None:
+    cluster = yaml.safe_load(BASE)["config"]["talos-stacks:cluster"]
+    cluster["nodes"][0][key] = value
+    with pytest.raises(FindingsError, match=f"set the {key} of one node in a patch in patches/node/NAME/, or those"):
+        load(cluster)

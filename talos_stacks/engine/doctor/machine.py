@@ -26,6 +26,7 @@ from talos_stacks.engine.tools.shims import find_language_host
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.lifecycle.node.task_inputs import use_routes
+from talos_stacks.machineconfig.checks.talosctl import client_version
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.platforms.bare_metal.servers import is_reachable
@@ -173,12 +174,19 @@ def check_namespaces(_: CheckTarget) -> Iterator[Finding]:
         yield notice("lab", "the kernel denies the user and network namespaces for a rehearsal", hint)
 
 
-def check_tools(_: CheckTarget) -> Iterator[Finding]:
+def check_tools(subject: CheckTarget) -> Iterator[Finding]:
     missing = [name for name in ("talosctl", "kubectl") if not shutil.which(name)]
     if missing:
         yield notice("tools", f"not on PATH: {', '.join(missing)}; useful for operators, but not required")
     else:
         yield passed("tools", "talosctl and kubectl are on PATH")
+    if subject.topology and (talosctl := shutil.which("talosctl")):
+        newest = max(map(subject.topology.talos_of, subject.topology.nodes))
+        major, minor = client_version(talosctl)
+        if (major, minor) < (newest.major, newest.minor):
+            found = f"is v{major}.{minor}" if major else "reports no version"
+            message = f"{talosctl} {found}, so it may not decode the configs of Talos {newest}, and `check` skips it"
+            yield notice("talosctl", message, f"install talosctl {newest}")
 
 
 def check_proxy(subject: CheckTarget) -> Iterator[Finding]:

@@ -37,6 +37,7 @@ _GATEWAY = ("network", "gateway")
 _NAMESERVERS = ("network", "nameservers")
 _NETWORK = (("network", "nodes"), _GATEWAY, _NAMESERVERS)
 """These may stay. They are asked for after an error, because the new addresses may be in another subnet."""
+_PCI_MAPPING = "mapping"
 _ROLE_LISTS = ("controlplanes", "workers")
 
 
@@ -182,7 +183,8 @@ class _Form:
     def _describe(self, key: KeyPath) -> str:
         if key not in self.keys:
             return "the value"
-        return f"the {self.keys[key]} in place of {_text(self.values[key])}"
+        alternative = ", or none," if key[-1] == _PCI_MAPPING else ""
+        return f"the {self.keys[key]}{alternative} in place of {_text(self.values[key])}"
 
     def ask(self, keys: Sequence[KeyPath], errors: Sequence[Finding] = ()) -> None:
         """Prompt for some keys, and for the single values that have an error."""
@@ -209,11 +211,19 @@ class _Form:
             if address and self._has_default_vm_id(node) and vm_id not in self.answers:
                 with suppress(LookupError, TypeError):  # The validation reports an answer that broke `platform`.
                     copying.set_value(cluster, vm_id, default_vm_id(cluster, address).get("vmId"))
+        _remove_unnamed_devices(cluster)
         old, new = self.values.get(_GATEWAY), _parse(self.answers.get(_GATEWAY, "none"), "")
         servers = self.values.get(_NAMESERVERS)
         if new and isinstance(servers, list) and old in servers and _NAMESERVERS not in self.answers:
             copying.set_value(cluster, _NAMESERVERS, [new if server == old else server for server in servers])
         return cluster
+
+
+def _remove_unnamed_devices(cluster: dict[str, Any]) -> None:
+    """Remove each PCI device whose mapping the answer `none` has removed."""
+    for path, value in list(copying.values_in(cluster)):
+        if path[-1] == "pci" and "data" not in path and isinstance(value, list):
+            copying.set_value(cluster, path, [item for item in value if _PCI_MAPPING in mapping(item)] or None)
 
 
 def _text(value: Any) -> str:

@@ -79,10 +79,20 @@ Slot = Annotated[
 ]
 
 
+def _mapping_on_host(device: PciDevice, topology: Any) -> abc.Iterator[str]:
+    """A mapping names other devices on each host."""
+    for node in topology.nodes:
+        if any(own is device for own in node.pci):
+            yield from topology.platform.on_server(f"{device.mapping} of {topology.platform.host_of(node)}")
+
+
+_PCI_DEVICE = Exclusive("PCI device", _mapping_on_host, unless="the mapping has a device for each VM")
+
+
 class PciDevice(Model):
     """A host PCI device to pass through to the VM."""
 
-    mapping: Mapping = Field(examples=["gpu0"])
+    mapping: Annotated[Mapping, _PCI_DEVICE] = Field(examples=["gpu0"])
     """The name of the device's resource mapping in Proxmox VE, under Datacenter > Resource Mappings."""
     device: Slot | None = None
     """The VM's PCI slot. Defaults to the first free slot, starting at hostpci0."""
