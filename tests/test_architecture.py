@@ -2,6 +2,7 @@
 
 import ast
 import re
+import subprocess
 import sys
 import tomllib
 from functools import cache
@@ -84,10 +85,9 @@ def test_modules_have_no_import_cycle():
         pytest.fail(f"import cycle: {' imports '.join(reversed(error.args[1]))}")
 
 
-def test_entry_scripts_import_only_the_program():
-    """They are in no package, so import-linter does not read them."""
+def test_entry_script_imports_only_the_program():
+    """It is in no package, so import-linter does not read it."""
     assert dependencies(*files("__main__")) == {"pulumi", "talos_stacks"}
-    assert dependencies(*files("talos_stacks.project.template")) == {"talos_stacks"}
 
 
 def test_code_for_real_stacks_never_starts_the_simulator():
@@ -226,3 +226,10 @@ def test_only_the_launcher_starts_pulumi():
     real = set(files("components", "talos_stacks")) - set(files("talos_stacks.simulator"))
     starting = {path for path in real if STARTS_A_PROCESS.search(path.read_text())}
     assert starting == {ROOT / "talos_stacks" / name for name in (*OTHER_PROGRAMS, "engine/launcher.py")}
+
+
+def test_ruff_bans_the_sdks_own_test_for_a_preview():
+    """It is false under ``set_mocks``, where a component would then contact nodes."""
+    command = [sys.executable, "-m", "ruff", "check", "--stdin-filename", "components/new.py"]
+    code = "import pulumi\n\npulumi.runtime.is_dry_run()\n"
+    assert "TID251" in subprocess.run(command, input=code, cwd=ROOT, capture_output=True, text=True).stdout

@@ -3,7 +3,6 @@
 import inspect
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
@@ -16,6 +15,7 @@ lazy from talos_stacks.lifecycle.snapshots.settings import OwnKeys
 lazy from talos_stacks.topology.platforms.scaleway.foundation import Foundation as FoundationSettings
 lazy from talos_stacks.topology.stackfile.layers import ValueOrigins
 
+from . import plain_mocks
 from .held_registration import HeldRegistration
 from .instructions import Instructions
 from .sdk import has_plain_mocks, is_dry_run, wait_for_hooks, when_program_returns
@@ -131,8 +131,8 @@ def current_program() -> ProgramRegistry:
     if monitor not in _BY_MONITOR:
         _BY_MONITOR[monitor] = ProgramRegistry()
         if has_plain_mocks():
-            # By name, because that module imports every component, and no deployment needs it.
-            import_module("..testing", __package__).extend_plain_mocks()
+            for extend in plain_mocks.EXTENSIONS:
+                extend()
     return _BY_MONITOR[monitor]
 
 

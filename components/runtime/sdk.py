@@ -64,7 +64,7 @@ def has_plain_mocks() -> bool:
 
 def is_dry_run() -> bool:
     """Return whether this run must change no node. Under ``set_mocks``, the nodes do not exist."""
-    return pulumi.runtime.is_dry_run() or has_plain_mocks()
+    return pulumi.runtime.is_dry_run() or has_plain_mocks()  # noqa: TID251 - this is the wrapper
 
 
 def is_inline_program() -> bool:

@@ -70,6 +70,36 @@ def test_real_run_gets_no_placeholder():
     assert "3 passed" in result.stdout and not result.stderr, result.stdout + result.stderr
 
 
+def test_parts_and_own_machines_run_under_pulumis_own_mocks(tmp_path):
+    """Each case is the first in its stack to use a component, in a process that no other run has prepared."""
+    topology = snippet("TopologyArgs(").rpartition("cluster =")[0]
+    mocks = snippet("set_mocks(Mocks())").partition("@pulumi.runtime.test")[0]
+    cases = f"""
+from talos_stacks import BootImages, BootImagesArgs, MachineSecrets, MachineSecretsArgs
+
+class Server(pulumi.CustomResource):
+    def __init__(self, name, image, opts):
+        super().__init__("cloud:index:Server", name, {{"image": image, "address": f"10.40.0.1{{name[-1]}}"}}, opts)
+
+def images():
+    return BootImages("images", BootImagesArgs.from_topology(topology)).url()
+
+def secrets():
+    return MachineSecrets("secrets", MachineSecretsArgs.from_topology(topology)).bundle.apply(lambda it: it.os.crt[:27])
+
+def machines():
+    exec({snippet("machine_options(", "own-machines")!r}, names := {{"Server": Server}})
+    return names["cluster"].nodes.apply(lambda nodes: nodes[1]["address"])
+
+pulumi.runtime.test(lambda: globals()[sys.argv[1]]().apply(print))()
+"""
+    (tmp_path / "case.py").write_text(f"import sys\n{topology}{mocks}{cases}")
+    expected = {"images": "https://factory.talos.dev/image/", "secrets": "-----BEGIN CERT", "machines": "10.40.0.12"}
+    for case, start in expected.items():
+        result = python(tmp_path, "case.py", case)
+        assert result.stdout.startswith(start) and not result.stderr, result.stdout + result.stderr
+
+
 def test_program_of_the_guide_serves_several_stacks(tmp_path):
     (tmp_path / "__main__.py").write_text(snippet("SITES"))
     for name, address in (("north", "10.1.0.11"), ("south", "10.2.0.11")):

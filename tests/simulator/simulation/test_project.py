@@ -1,5 +1,6 @@
 """The lab's copy of the project and its stack file."""
 
+import base64
 import json
 import os
 import re
@@ -7,7 +8,9 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import grpc
 import pytest
+from pulumi.runtime.proto import provider_pb2, provider_pb2_grpc
 from ruamel.yaml import YAML
 
 from talos_stacks.core.internal_variables import RELAYS_MESSAGES
@@ -17,6 +20,7 @@ from talos_stacks.simulator.lab import lifecycle, project
 from talos_stacks.simulator.lab.server import Simulator
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, StackError, read
+from tests.engine.scripts import script
 
 pytestmark = pytest.mark.slow
 
@@ -276,3 +280,25 @@ def test_copy_imports_only_the_labs_own_servers(run, checkout, kind, zone, serve
     (checkout / "Pulumi.trial.yaml").write_text(stack)
     nodes = write_copy(run, checkout)["config"]["talos-stacks:cluster"]["nodes"]
     assert ("adopt" in nodes[0]) is is_kept
+
+
+def test_launcher_of_dynamic_providers_finds_the_modules_of_the_project(checkout, tmp_path, monkeypatch) -> None:
+    run = Run("trial", tmp_path / "runs")
+    run.create()
+    monkeypatch.setenv("PATH", os.defpath)  # without Pulumi's own launcher
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    plugins.write(run, script(tmp_path / "bin/pulumi", "echo v3.300.0"), [])
+    (checkout / "ipam.py").write_text(
+        "from pulumi import dynamic\n"
+        "class Provider(dynamic.ResourceProvider):\n"
+        "    def create(self, props): return dynamic.CreateResult('vip', {})\n"
+    )
+    request = provider_pb2.CreateRequest()
+    request.properties["__provider"] = base64.b64encode(b"cipam\nProvider\n)R.").decode()  # a pickled ipam.Provider()
+    launcher = run.bin / "pulumi-resource-pulumi-python"
+    with subprocess.Popen([launcher], cwd=checkout, stdout=subprocess.PIPE, text=True) as provider:
+        try:
+            with grpc.insecure_channel(f"127.0.0.1:{int(provider.stdout.readline())}") as channel:
+                assert provider_pb2_grpc.ResourceProviderStub(channel).Create(request, timeout=60).id == "vip"
+        finally:
+            provider.kill()
