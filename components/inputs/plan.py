@@ -242,7 +242,8 @@ def render_patches(
     except PlanError as error:
         missing = missing_secrets(config, error.plan.secrets) if error.plan else ()
         raise validation_error([*patch_errors, *error.findings, *missing]) from None
-    if errors := (*patch_errors, *missing_secrets(config, rendered.secrets)):
+    errors: list[Finding | str] = [*patch_errors, *missing_secrets(config, rendered.secrets)]
+    if errors:
         raise validation_error(errors)
     bind_rendering(topology, rendered)
     for warning in (*rendered.warnings, *find_orphaned_sources(rendered.topology, texts, project_folder())):

@@ -112,7 +112,7 @@ class StackFile(StackRef):
     @property
     def program_hints(self) -> list[str]:
         """The lines that follow the errors in the file's cluster, because a program may complete or replace it."""
-        if self.is_stored or self.is_declared or not self.has_own_program:
+        if self.is_stored or self.is_declared or self.program_patches or not self.has_own_program:
             return []
         if self.exported is None:
             return [f"this command reads only the stack file; {IN_PROGRAM}"]

@@ -22,6 +22,7 @@ TOPOLOGY = {
     "versions": dict(CONTRACT_1_13),
     "network": {"nodes": "192.168.7.0/24", "interface": "eth0"},
     "platform": {"kind": "bare-metal"},
+    "allowSchedulingOnControlPlanes": True,
     "nodes": [NODE],
 }
 PATCHES = {"all/70-token.yaml.j2": 'machine: {env: {TOKEN: {{ secret("token") | flow }} }}'}
