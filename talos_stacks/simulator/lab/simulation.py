@@ -21,7 +21,6 @@ from urllib.parse import urlsplit
 from talos_stacks.core.process import tune_garbage_collector
 from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.journal import Details, JournalEvent
-from talos_stacks.simulator.lab.server import Simulator, listen
 from talos_stacks.simulator.networking import external_network, namespace
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.stackfile import FACTORY_ADDRESS, SCALEWAY_HOST, StackError, StackFile
@@ -35,6 +34,7 @@ lazy from talos_stacks.simulator.kubeadm.machine import KubeadmEnvironment
 lazy from talos_stacks.simulator.lab.declared import read_current, read_upcoming
 lazy from talos_stacks.simulator.lab.defects import recording_defects
 lazy from talos_stacks.simulator.lab.external_endpoint import ExternalEndpoints
+lazy from talos_stacks.simulator.lab.server import Simulator, listen
 lazy from talos_stacks.simulator.machine.pki import issue_server_certificate
 lazy from talos_stacks.simulator.networking.loadbalancer import start_load_balancer
 lazy from talos_stacks.simulator.tools.kubernetes import version_in
