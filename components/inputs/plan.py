@@ -238,7 +238,9 @@ def render_patches(
     root = project_folder() / "patches"
     try:
         # Only a Cluster can create the Secrets.
-        rendered = make_plan(topology, patches=root, given=texts, inline_secrets=True, stack=pulumi.get_stack())
+        rendered = make_plan(
+            topology, patches=root, program_patches=texts, inline_secrets=True, stack=pulumi.get_stack()
+        )
     except PlanError as error:
         missing = missing_secrets(config, error.plan.secrets) if error.plan else ()
         raise validation_error([*patch_errors, *error.findings, *missing]) from None

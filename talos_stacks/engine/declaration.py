@@ -24,12 +24,12 @@ from talos_stacks.project.own_code import PROGRAM, passes_patches
 from talos_stacks.topology.stackfile import PARTS
 from talos_stacks.topology.unknown_values import OutputKind, UnknownValues
 
-MANUAL = "docs/how-to/library-checks.md"
+_MANUAL = "docs/how-to/library-checks.md"
 _MODULE = "talos_stacks.components.declaration"
 _TIMEOUT = 300  # seconds
 _HIDDEN_VARIABLES = ("PULUMI_", "TALOS_STACKS_")
 """The prefixes of Pulumi's credentials and config, and of the variables that instruct a real run."""
-FAILURE_HINT = f"correct it; if it needs real providers or secrets, check it with `talos-stacks preview` ({MANUAL})"
+FAILURE_HINT = f"correct it; if it needs real providers or secrets, check it with `talos-stacks preview` ({_MANUAL})"
 
 type Problem = tuple[str, int | None, str, str]
 """The file, line, message and hint of a finding."""

@@ -31,8 +31,10 @@ class StackFile(StackRef):
 
     config: Mapping[str, Any] = field(repr=False)
     misread_values: tuple[Finding, ...] = ()
-    """Values in the cluster and foundation that Pulumi reads differently from how they are written, and the
-    invalid patches of the program."""
+    """Values in the cluster and foundation that Pulumi reads differently from how they are written.
+
+    An invalid patch of the program is one too, because no command may use the cluster without it.
+    """
     unknown_keys: tuple[str, ...] = ()
     """Top-level keys that Pulumi does not know."""
     lines: Mapping[findings.Path, int] = field(default_factory=dict, repr=False)

@@ -120,19 +120,19 @@ def make_plan(
     raw_cluster: object,
     *,
     patches: Path,
-    given: ProgramPatches = NO_PATCHES,
+    program_patches: ProgramPatches = NO_PATCHES,
     inline_secrets: bool = False,
     stack: str = "",
     unknown: UnknownValues = ALL_KNOWN,
 ) -> Plan:
     """Load the stack file's ``cluster`` value, render its patches and check the result.
 
-    ``patches`` is the project's patches/ folder, which need not exist, and ``given`` has the program's patches.
-    The plan has placeholders instead of secrets.
+    ``patches`` is the project's patches/ folder, which need not exist. ``program_patches`` has the texts of further
+    patches, by their path below it. The plan has placeholders instead of secrets.
     ``inline_secrets`` leaves the Kubernetes Secrets in the machine configs. ``stack`` is the stack's name, which
     selects patches/stack/NAME/. Raises PlanError with every error.
     """
-    sources = Sources(patches, given)
+    sources = Sources(patches, program_patches)
     return plan_from_sources(raw_cluster, sources, inline_secrets=inline_secrets, stack=stack, unknown=unknown)
 
 

@@ -52,7 +52,9 @@ def validate_stack(
     certain, doubtful = _misplaced_in_data(raw_cluster, project, patches)
     errors: list[Finding] = []
     try:
-        plan = make_plan(raw_cluster, patches=project / "patches", given=patches, stack=stack, unknown=unknown)
+        plan = make_plan(
+            raw_cluster, patches=project / "patches", program_patches=patches, stack=stack, unknown=unknown
+        )
     except PlanError as error:
         if error.plan is None:
             return Validation(None, with_misplaced([*certain, *doubtful], error.findings))

@@ -16,7 +16,7 @@ from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stackfile import StackFile, read
 lazy from talos_stacks.core.trees import find_value
 lazy from talos_stacks.engine import stack_file
-lazy from talos_stacks.engine.declaration import MANUAL, Declaration, needs_program, read_declaration
+lazy from talos_stacks.engine.declaration import Declaration, needs_program, read_declaration
 lazy from talos_stacks.topology.node_ranges import expand_nodes, mapping
 
 # A dataclass evaluates its annotations, which would resolve the lazy imports.
@@ -59,7 +59,8 @@ def read_with_program(name: str, folder: Path) -> StackFile:
     if not declaration.is_in_stack_file and (keys := list(_unsupported_keys(stack, declaration))):
         raise LabError(
             f"the program of {name} has {', '.join(keys)} in its topology, which the lab can replace only in a stack"
-            f" file; move the topology there, or check the change with `talos-stacks preview` ({MANUAL}#rehearse)"
+            " file; move the topology there, or check the change with `talos-stacks preview`"
+            " (docs/how-to/library-checks.md#rehearse)"
         )
     return _declared(stack, declaration)
 

@@ -133,10 +133,10 @@ class Deployment:
         return engine.steps
 
 
-def _plan_once(cluster: Any, *, patches: Path, given: Any, stack: str, unknown: UnknownValues) -> Plan:
+def _plan_once(cluster: Any, *, patches: Path, program_patches: Any, stack: str, unknown: UnknownValues) -> Plan:
     """Most runs repeat the stack file of an earlier one, and no test changes this repository's patches."""
-    if unknown or given or patches != ROOT / "patches":
-        return make_plan(cluster, patches=patches, given=given, stack=stack, unknown=unknown)
+    if unknown or program_patches or patches != ROOT / "patches":
+        return make_plan(cluster, patches=patches, program_patches=program_patches, stack=stack, unknown=unknown)
     return _plan_of(json.dumps(cluster), stack)
 
 
