@@ -30,6 +30,7 @@ from .inputs.project_folder import project_folder, use_project_folder
 from .inputs.topology import is_in_stack_file, read_given
 from .testing import run_with_mocks
 
+_ADDRESSES = ("address", "publicAddress")
 _LAB_PACKAGE = "lab:"
 """Starts the types of the lab's provider, which creates simulated machines."""
 
@@ -86,7 +87,7 @@ class _Run(Mocks):
         draft = given.draft()
         patches, errors = read_patches(args.patches, self._folder)
         problems: list[Problem] = [(error.location.file, None, error.message, error.hint) for error in errors]
-        has_unknown_address = any(path[:1] == ("nodes",) and path[2] == "address" for path in given.outputs)
+        has_unknown_address = any(path[:1] == ("nodes",) and path[2] in _ADDRESSES for path in given.outputs)
         declaration = Declaration(
             cluster=draft.values,
             is_in_stack_file=given.is_plain and is_in_stack_file(draft.values),

@@ -208,7 +208,7 @@ CHECKED_ELSEWHERE = (
     Effect("time", "network.timeServers zones.timeServers", "`TimeStatus`"),
     Effect("credentials", "secrets.* talosAccess", "Calls with the new credentials, and the Secrets that Talos issues"),
     Effect("endpoint", "endpoint network.vip apiServer.loadBalancers", "`status` lists the Nodes through it"),
-    Effect("remote access", "remoteAccess.*", "The gates and `status` make their calls through it"),
+    Effect("remote access", "remoteAccess.* nodes.publicAddress", "The gates and `status` make their calls through it"),
 )
 UNCHECKED = (
     Effect(

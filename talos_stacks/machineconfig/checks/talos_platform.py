@@ -7,7 +7,7 @@ from talos_stacks.machineconfig.addresses import parse_network
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import INTERFACES
 from talos_stacks.machinery.values import get
-from talos_stacks.topology.addresses import is_private
+from talos_stacks.topology.addresses import PRIVATE_RANGES, overlap
 from talos_stacks.topology.talos_platforms import LAYER_2, VipKind
 
 
@@ -42,12 +42,12 @@ def _vips_of_kind(final: FinalConfig, kind: VipKind) -> Iterator[str]:
 
 def check_address_is_on_link(final: FinalConfig) -> Iterator[Finding]:
     """Reject a public IPv4 address for the kubelet, on a platform that translates it to a private one."""
-    topology, address = final.topology, final.node.address
-    if not topology.platform.traits.has_nat or address.version != 4 or is_private(address):
-        return
-    subnets = map(parse_network, final.find("machine", "kubelet", "nodeIP", "validSubnets") or ())
-    if any(subnet and address in subnet for subnet in subnets):
-        platform = topology.platform.talos_platform
-        message = f"{address} is public, and on {platform} a public address is on none of the machine's links"
-        hint = "make it the node's publicAddress, and set `address` and network.nodes to the private network's"
-        yield Finding.at((*topology.place_of(final.node), "address"), NOTHING, message, hint)
+    topology, platform = final.topology, final.topology.platform
+    listed = final.find("machine", "kubelet", "nodeIP", "validSubnets") if platform.traits.has_nat else ()
+    for subnet in map(parse_network, listed or ()):
+        if subnet and subnet.version == 4 and not any(overlap(subnet, private) for private in PRIVATE_RANGES):
+            name = platform.talos_platform
+            message = f"{subnet} is public, and on {name} a public address is on none of the machine's links"
+            hint = "make it the node's publicAddress, and use the private network in `address` and network.nodes"
+            path = (*topology.place_of(final.node), "address") if final.node.address in subnet else ("network", "nodes")
+            yield Finding.at(path, NOTHING, message, hint)

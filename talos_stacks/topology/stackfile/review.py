@@ -52,7 +52,7 @@ _PLACEMENT = _keys("controlplane worker")
 _ZONE_NETWORK = _keys("gateway nameservers timeServers registryMirrors", proxy=_keys("http https noProxy"))
 
 _NODE = _keys(
-    "name role address zone image interface customLinks retire hold replaces data count from"
+    "name role address publicAddress zone image interface customLinks retire hold replaces data count from"
     " cores memory diskSize vmId bios cpu scsiController mac tpm flavor availabilityZone type"
     " bridge vlan diskCache onBoot smbiosSerial",
     reuse="host datastore",

@@ -17,6 +17,7 @@ def session(subnets: list[str], services: list[str]) -> Any:
     machine = {"kubelet": {"nodeIP": {"validSubnets": subnets}}}
     return SimpleNamespace(
         addresses=ADDRESSES,
+        hardware=SimpleNamespace(architecture="amd64", has_public_link=False),
         settings=Settings(({"machine": machine, "cluster": {"network": {"serviceSubnets": services}}},)),
     )
 
@@ -41,7 +42,6 @@ def test_node_has_the_configured_taints() -> None:
     worker: Any = session([], ["10.96.0.0/12"])
     worker.settings.machine["kubelet"]["extraConfig"] = {"registerWithTaints": [taint]}
     worker.hostname, worker.entry = "system-01", SimpleNamespace(version="v1.13.9")
-    worker.hardware = SimpleNamespace(architecture="amd64")
     assert node(worker)["spec"]["taints"] == [taint]
 
 
@@ -59,7 +59,6 @@ def test_forbidden_change_blocks_all_labels_of_a_worker(role: str, change: dict[
     machine = session([], ["10.96.0.0/12"])
     machine.settings.machine.update(type=role, nodeTaints={"a": "NoSchedule"}, nodeLabels={"old": ""})
     machine.hostname, machine.entry = "a", SimpleNamespace(version="v1.14.1")
-    machine.hardware = SimpleNamespace(architecture="amd64")
     registered = node(machine)
     assert node_patch(registered, machine.settings) == {}
     machine.settings.machine.update({"nodeLabels": {"new": ""}} | change)

@@ -144,7 +144,7 @@ async def test_free_endpoint_address_is_served_until_a_config_makes_it_a_vip():
         "machine": {"type": "controlplane"},
         "cluster": {"controlPlane": {"endpoint": f"https://{address}:{PORT}"}},
     }
-    node = SimpleNamespace(address=f"{NETWORK}.11")
+    node = SimpleNamespace(address=f"{NETWORK}.11", hardware=SimpleNamespace(public_address=""))
     simulation = SimpleNamespace(machines={"cp": SimpleNamespace(session=node)})
     served = []
     with contextlib.closing(ExternalEndpoints(simulation, lambda _: True, [stack()])) as endpoints:

@@ -1,4 +1,4 @@
-# nodes[1].cores: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, customLinks, retire, hold, replaces, diskEncryption, data, link, disks, installDisk, bmc
+# nodes[1].cores: unknown key; valid keys: name, role, address, zone, image, interface, otherLinks, customLinks, retire, hold, replaces, diskEncryption, data, publicAddress, link, disks, installDisk, bmc
 config:
   talos-stacks:cluster:
     name: demo
