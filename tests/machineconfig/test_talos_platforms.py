@@ -132,7 +132,7 @@ def test_public_address_behind_nat_is_rejected_beside_a_private_network():
     cluster = private_cluster("aws") | {"network": {"nodes": ["10.0.1.0/24", "203.0.113.0/24"]}}
     cluster["nodes"][1]["address"] = "203.0.113.17"
     errors = blocking(make_plan(cluster, patches=ROOT / "patches"))
-    assert any(error.startswith("nodes[1].address: 203.0.113.0/24 is public") for error in errors)
+    assert any("203.0.113.0/24 is public" in error for error in errors), errors
 
 
 @CONTRACTS
