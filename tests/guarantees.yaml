@@ -134,6 +134,7 @@ Updates:
       - lifecycle/rollout/test_usable_cluster.py::test_addons_are_recognized_in_manifests
       - lifecycle/rollout/test_usable_cluster.py::test_gate_waits_only_for_a_cloud_controller_that_the_manifests_install
       - lifecycle/rollout/test_usable_cluster.py::test_gate_waits_for_the_cni_that_the_manifests_install
+      - lifecycle/rollout/test_usable_cluster.py::test_pods_on_different_nodes_must_reach_each_other_in_every_attempt
   - text: A first update that has failed is finished by the next one, and a failed pull is named.
     every_run:
       - lifecycle/health/test_pulling.py::test_pull_that_still_fails_ends_the_wait_within_seconds
@@ -269,6 +270,15 @@ Updates:
     every_run:
       - clients/talos/test_proxying.py::test_worker_and_endpoint_are_upgraded_through_the_endpoints
       - e2e/test_openstack.py::test_servers_are_resized_one_at_a_time_from_a_network_that_reaches_only_the_endpoints
+  - text: Nodes are created, upgraded, replaced and destroyed at their public addresses.
+    every_run:
+      - e2e/test_cloud_machines.py::test_new_cluster_has_passed_the_pod_network_check_and_is_reached_from_outside
+      - e2e/test_cloud_machines.py::test_talos_is_upgraded
+      - e2e/test_cloud_machines.py::test_old_control_plane_leaves_at_its_old_public_address
+      - e2e/test_cloud_machines.py::test_destroy_resets_and_deletes_every_machine
+  - text: A machine that lacks its node's address gets no config at a public address.
+    every_run:
+      - e2e/test_cloud_machines.py::test_stack_file_with_machines_behind_nat_stops_at_swapped_addresses_and_then_comes_up
   - text: A failure in one cluster spares the later ones.
     every_run:
       - cli/many_stacks/test_commands.py::test_first_failure_stops_even_unrelated_stacks

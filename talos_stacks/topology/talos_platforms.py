@@ -47,7 +47,7 @@ class PlatformTraits:
 
 
 _VMXNET3 = ("tx-checksum-ip-generic", "tx-udp_tnl-segmentation", "tx-udp_tnl-csum-segmentation")
-"""Talos's guide for VMware turns checksum offloading off for VXLAN (siderolabs/talos#3143)."""
+"""vmxnet3 breaks VXLAN unless checksum offloading is off (siderolabs/talos#3143 and #10238)."""
 TALOS_PLATFORMS = frozendict(
     {
         METAL: PlatformTraits("iso", sets_network=False),
