@@ -23,10 +23,10 @@ from .inputs.plan import (
     with_shared_settings,
 )
 from .inputs.project_folder import use_project_folder
-from .inputs.topology import TopologyInput, load_topology, read_given, resolve_output
+from .inputs.topology import FORMAT_HINT, TopologyInput, load_topology, read_given, resolve_output
 from .machine_secrets import MachineSecrets
 from .runtime.messages import address_messages
-from .runtime.sdk import require_pulumi_version
+from .runtime.sdk import FORMATTED_OUTPUT, has_formatted_output, require_pulumi_version
 
 _FIELD = "ClusterArgs.config_secrets"
 _READ_FIRST = (BOOTSTRAP_TOKEN_KEY, MACHINE_SECRETS_KEY, RECOVERED_SECRETS_KEY)
@@ -39,7 +39,10 @@ class ProgramSecrets(pulumi.Config):
         """Raise ``pulumi.RunError`` for a secret that a cluster needs before it can wait for an Output."""
         super().__init__(config.name)
         hint = "set it in the stack's config, or pass MachineSecrets as ClusterArgs.secrets"
-        if errors := [f"{_FIELD}.{key}: is read before any Output; {hint}" for key in _READ_FIRST if key in secrets]:
+        errors = [f"{_FIELD}.{key}: is read before any Output; {hint}" for key in _READ_FIRST if key in secrets]
+        formatted = (key for key, value in secrets.items() if has_formatted_output(value))
+        errors += (f"{_FIELD}.{key}: {FORMATTED_OUTPUT}; {FORMAT_HINT}" for key in formatted)
+        if errors:
             raise validation_error(errors)
         self._config = config
         self._outputs = {key: pulumi.Output.secret(value) for key, value in secrets.items()}

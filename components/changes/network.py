@@ -18,12 +18,17 @@ from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.network_changes import has_static_address
 from talos_stacks.state.deployed import AppliedConfig
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.addresses import is_private
 
 from ..runtime.messages import PlanNote, removal_suffix
 from .change import StackChange
 
 _SUCCESSOR = (
     "add a node at the new address, move the local volumes' data there, and then retire this one, which erases it"
+)
+_NO_PUBLIC_SOURCE = (
+    "firewall.talosApi: has no public network, so no node answers at its publicAddress once the firewall is active; add"
+    " the address that this host has on the Internet"
 )
 _TALOS_NAMES = ("machine", "certSANs")
 _API_SERVER_NAMES = ("cluster", "apiServer", "certSANs")
@@ -294,6 +299,10 @@ def check_firewall_lockout(topology: Topology) -> list[str]:
     allowed = (*topology.network.nodes, *topology.firewall.talos_api)
     if any(map(topology.unknown.is_in, (*allowed, *(node.reached_at for node in topology.controlplanes)))):
         return []
+    if any(node.reached_at != node.address and not is_private(node.reached_at) for node in topology.controlplanes):
+        # As behind a gateway, this host may not know the address that the nodes see. But it is a public one.
+        is_closed = all(is_private(it[0]) and is_private(it[-1]) for it in topology.firewall.talos_api)
+        return [_NO_PUBLIC_SOURCE] if is_closed else []
     sources = {source: node for node in topology.controlplanes if (source := source_address(node.reached_at))}
     return [
         f"firewall.talosApi: does not include {source}, this host's address toward {node.name}: once the firewall is"

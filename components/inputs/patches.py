@@ -16,6 +16,8 @@ from talos_stacks.machineconfig.model import project_path
 from talos_stacks.machineconfig.sources import find_file
 from talos_stacks.machinery.yaml.emit import dump
 
+from ..runtime.sdk import FORMATTED_OUTPUT, has_formatted_output
+
 type PatchesInput = Mapping[str, str | Mapping[str, Any] | Sequence[Mapping[str, Any]]]
 """Patches by their path below patches/. Each is the text of such a file, one document, or a list of documents."""
 _OUTPUT_HINT = (
@@ -63,7 +65,7 @@ class _Conversion:
         if str(self._key).endswith(DISABLED) and not (isinstance(value, str) and not value):
             self._reject((), "only disables a built-in patch, so its value is not used", 'pass ""')
         elif isinstance(value, str):
-            return str.__str__(value)
+            return self._to_string(value, ())
         elif not isinstance(value, Mapping | list | tuple):
             self._reject_value((), value, "pass a string, a mapping, or a list of mappings")
         elif str(self._key).endswith(".j2"):
@@ -85,7 +87,7 @@ class _Conversion:
         if value is None or isinstance(value, bool):
             return value
         if isinstance(value, str):
-            return str.__str__(value)
+            return self._to_string(value, path)
         if isinstance(value, int | float):
             return int(value) if isinstance(value, int) else float(value)
         if not isinstance(value, Mapping | list | tuple):
@@ -98,6 +100,11 @@ class _Conversion:
             self._enclosing.remove(id(value))
             return copy
         return None
+
+    def _to_string(self, value: str, path: KeyPath) -> str:
+        if has_formatted_output(value):
+            self._reject(path, FORMATTED_OUTPUT, _OUTPUT_HINT)
+        return str.__str__(value)
 
     def _copy(self, value: Mapping[Any, Any] | Sequence[Any], path: KeyPath) -> object:
         if not isinstance(value, Mapping):

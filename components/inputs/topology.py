@@ -19,7 +19,7 @@ from talos_stacks.topology.loader import output_kinds
 from talos_stacks.topology.node_ranges import mapping
 from talos_stacks.topology.unknown_values import UnknownValues
 
-from ..runtime.sdk import is_dry_run
+from ..runtime.sdk import FORMATTED_OUTPUT, has_formatted_output, is_dry_run
 from .plan import RenderedStack, default_config, read_config_object, validation_error, with_shared_settings
 from .substitutes import Substitutes
 
@@ -28,6 +28,7 @@ MACHINE = "machine"
 """The key of a node's entry with the resource of its machine. No stack file can have it."""
 _NOT_PLAIN = "cannot be a Pulumi Output, because a preview needs it to list the resources"
 _PLAIN_HINT = f"pass a plain value, list or mapping; addresses, host names and IDs in it can be Outputs ({MANUAL})"
+FORMAT_HINT = "build the string with pulumi.Output.format"
 _UNSHOWN_HINT = (
     "pass it in ClusterArgs.config_secrets and read it in a patch with secret(), or use pulumi.Output.unsecret"
     " if it may be shown"
@@ -86,6 +87,8 @@ class GivenTopology:
         self.outputs = {path: value for path, value in walk(self._values) if isinstance(value, pulumi.Output)}
         self._kinds = output_kinds(self._values, self.outputs)
         errors += (Finding.at(it, NOTHING, _NOT_PLAIN, _PLAIN_HINT) for it in self.outputs if it not in self._kinds)
+        formatted = (path for path, value in walk(self._values) if has_formatted_output(value))
+        errors += (Finding.at(path, NOTHING, FORMATTED_OUTPUT, FORMAT_HINT) for path in formatted)
         if errors:
             raise validation_error(errors)
 

@@ -216,3 +216,11 @@ async def _invoke_for_stack(function: str, argument: str) -> Any:
                 raise
         await asyncio.sleep(pause)
     return await pulumi.runtime.invoke_async(function, arguments)
+
+
+FORMATTED_OUTPUT = "has a Pulumi Output that an f-string or str() has turned into Pulumi's error text"
+
+
+def has_formatted_output(value: object) -> bool:
+    """Return whether a value has the text that the SDK puts in place of an Output in a string."""
+    return isinstance(value, str) and "Calling __str__ on an Output[T] is not supported" in value

@@ -12,6 +12,7 @@ import re
 import sys
 import uuid
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
@@ -22,9 +23,11 @@ from urllib.parse import urlsplit
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.core.trees import walk
 lazy from talos_stacks.lifecycle.inspection.recorded_machines import Fingerprint, fingerprints
+lazy from talos_stacks.machineconfig.schematic import Schematic
 lazy from talos_stacks.project.inventory import DISK_FIELDS, InventoryError, Record, read_records
 lazy from talos_stacks.topology import stackfile
 lazy from talos_stacks.topology.node_ranges import expand_nodes, machine_types, mapping
+lazy from talos_stacks.topology.settings import Image
 lazy from talos_stacks.topology.talos_platforms import METAL, TALOS_PLATFORMS, platform_of_installer
 
 _PORT_FIELDS = {
@@ -378,8 +381,12 @@ class StackFile:
         image = self._image(node)
         named = platform_of_installer(str(image.get("installerName") or image.get("installer")))
         platform = named or str(mapping(self.cluster.get("platform")).get("talosPlatform"))
-        is_known = platform in TALOS_PLATFORMS and platform != METAL
-        return {"platform": platform, "from_iso": "installDisk" in node} if is_known else {}
+        if platform not in TALOS_PLATFORMS or platform == METAL:
+            return {}
+        booted = {"platform": platform, "from_iso": "installDisk" in node}
+        with suppress(ValueError):  # The manual has the user boot the stack's own image, which has its schematic.
+            booted["schematic"] = Schematic.of(Image.model_validate(image)).id
+        return booted
 
     def _architecture(self, node: Mapping[str, Any]) -> str:
         return str(self._image(node).get("architecture") or self.cluster.get("architecture") or "")

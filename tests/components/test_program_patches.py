@@ -95,6 +95,25 @@ def test_output_in_a_patch_points_to_data_and_config_secrets(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("arguments", "location"),
+    [
+        (lambda text: {"patches": {"all/70-a.yaml": env(A=text)}}, r"\].machine.env.A"),
+        (lambda text: {"patches": {"all/70-a.yaml": f"# {text}"}}, r"70-a.yaml.\]"),
+        (lambda text: {"topology": SETTINGS | {"data": {"site": text}}}, "data.site"),
+        (lambda text: {"config_secrets": {"token": text}}, "config_secrets.token"),
+    ],
+    ids=["mapping", "text", "topology", "secret"],
+)
+def test_output_in_an_f_string_is_rejected(tmp_path, arguments, location):
+    def program():
+        Cluster("main", ClusterArgs(**{"topology": SETTINGS, **arguments(f"a{pulumi.Output.from_input('b')}")}))
+
+    with pytest.raises(pulumi.RunError, match=f"{location}: has a Pulumi Output that an f-string"):
+        run_with_mocks(program, folder=tmp_path)
+
+
+@pytest.mark.slow
 def test_patch_for_an_unknown_node_causes_a_warning_and_read_data_none(tmp_path, monkeypatch):
     warnings = []
     monkeypatch.setattr(pulumi.log, "warn", lambda text, *_: warnings.append(text))

@@ -104,5 +104,8 @@ def test_stack_file_with_machines_behind_nat_stops_at_swapped_addresses_and_then
         lab.up()
         assert all(machine["joined"] for machine in lab.machines().values())
         assert "server: https://203.0.113.11:6443" in lab.kubeconfig()
+        assert lab.cli_result("status").returncode == 0  # No upgrade is pending for the image that they have booted.
+        (found,) = json.loads(lab.cli("discover", "203.0.113.21", "--output", "json"))["machines"]
+        assert found["node"] == "worker"
     finally:
         lab.down()

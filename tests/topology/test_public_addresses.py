@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from talos_stacks.components.changes.network import check_firewall_lockout
 
 from talos_stacks.clients.talos import address_map
 from talos_stacks.core import tokens
@@ -100,3 +101,8 @@ OLD, NEW = {"10.0.1.20": "203.0.113.20"}, {"10.0.1.21": WORKER}
 )
 def test_machine_that_the_topology_lacks_keeps_its_public_address_until_it_has_left(worker, stored, members, expected):
     assert public_after(worker, stored, members) == expected
+
+
+@pytest.mark.parametrize(("source", "warnings"), [("192.168.1.0/24", 1), ("198.51.100.0/24", 0), ("0.0.0.0/0", 0)])
+def test_firewall_must_admit_a_public_network(source, warnings):
+    assert len(check_firewall_lockout(load(cluster(firewall={"talosApi": [source]})))) == warnings

@@ -114,10 +114,12 @@ class DiscoverOptions(Options):
 @output_option()
 def run(options: DiscoverOptions) -> int:
     targets = parse_targets(options.targets)
-    named = [address for address, is_named in targets.items() if is_named]
     stack = _stack(options)
     nodes = nodes_by_address(stack.config.get("cluster")) if stack else {}
-    address_map.use({}, public=public_addresses(nodes))
+    address_map.use({}, public=(public := public_addresses(nodes)))
+    own = {outer: address for address, outer in reversed(public.items())}
+    targets = {own.get(address, address): is_named for address, is_named in targets.items()}
+    named = [address for address, is_named in targets.items() if is_named]
     if stack and options.write:
         _check_writable(stack, options.role or "worker")
     elif options.role:
