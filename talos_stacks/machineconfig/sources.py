@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache, cached_property
 from pathlib import Path
-from types import MappingProxyType
 
 from talos_stacks.core import limits
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, nearest
@@ -38,7 +37,7 @@ lazy from talos_stacks.project.write_files import copy_tree
 
 type ProgramPatches = Mapping[str, str]
 """The text of each patch that a program passes in place of a file, by its path below patches/."""
-NO_PATCHES: ProgramPatches = MappingProxyType({})
+NO_PATCHES: ProgramPatches = frozendict()
 _MAX_TEMPLATE_BYTES = 4 * MAX_TEMPLATE_LENGTH  # in UTF-8
 _READS_ANY_KEY = re.compile(
     r"\b(?:for|set|with)\b[^%]*\.data\b(?!\s*[.\[])|\.data\s*\||\.data\[\s*[^'\"\s]|\.data\.(?:items|keys|values)\b"

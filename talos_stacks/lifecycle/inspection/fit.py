@@ -209,7 +209,9 @@ async def check_fit(
 
 async def _address_faults(client: Client, node: Node, config: str) -> list[Fault]:
     """An answer at a public address does not show that the machine has the one for etcd and the kubelet."""
-    if node.reached_at == node.address or has_static_address(parse_configuration(config), str(node.address)):
+    if node.reached_at == node.address:
+        return []
+    if has_static_address(parse_configuration(config, lenient=True), str(node.address)):
         return []
     found = {text.partition("/")[0] for link, text in await read_addresses(client) if text and link != "lo"}
     if str(node.address) in found:
