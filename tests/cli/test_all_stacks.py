@@ -51,7 +51,8 @@ def test_duplicate_vm_id_warns_only_on_the_same_proxmox(checkout: Path, run: Run
     shutil.copy(ROOT / "Pulumi.homelab.yaml", checkout)
     copy(checkout, "homelab", **{"name: homelab": "name: other", "192.168.1.": "192.168.7."})
     _, _, err = run("check")
-    (line,) = err.splitlines()
+    line, device = sorted(err.splitlines(), key=lambda line: "gpu0" in line)
+    assert "gpu0" in device and "used in both copy and homelab" in device
     assert "project: nodes.vmId: 121 on https://pve.example.internal" in line
     assert "and 2 more used in both copy and homelab; give each stack its own VM ID" in line
     elsewhere = {"192.168.1.": "192.168.7.", "pve.example.internal": "pve2.example.internal"}
@@ -64,7 +65,9 @@ def test_two_stacks_with_one_proxmox_pool_cause_a_warning(checkout: Path, run: R
     pool = {"host: pve": "host: pve\n      pool: talos"}
     copy(checkout, "homelab", **pool)
     (checkout / "Pulumi.copy.yaml").rename(checkout / "Pulumi.homelab.yaml")
-    copy(checkout, "homelab", **pool, **{"name: homelab": "name: other", "192.168.1.12": "192.168.1.22"})
+    copy(
+        checkout, "homelab", **pool, **{"name: homelab": "name: other", "192.168.1.12": "192.168.1.22", "gpu0": "gpu1"}
+    )
     (line,) = run("check")[2].splitlines()
     assert "project: platform.pool: talos on https://pve.example.internal" in line
 
