@@ -380,6 +380,7 @@ elsewhere:
   waivers.*.node: as above
   waivers.*.path: as above
   waivers.*.value: as above
+  nodes.*.publicAddress: a node that has one cannot move, as the case for its address does; see tests/topology/test_public_addresses.py
   nodes.*.customLinks: needs the patches of an imported cluster; see tests/migration/talos/test_operation.py
   nodes.*.installDisk.ambiguous: as above
   nodes.*.installDisk.size: as above
