@@ -66,6 +66,7 @@ VERIFIED_AS = {
     "platform.link.*": "link",
     "nodes.*.image": "images",
     "nodes.*.customLinks": "address",  # by the check custom-links
+    "nodes.*.publicAddress": "address",  # as a name in the certificates
     "roles.*.machineType": "role",
     "zones.*.network": "address",
 }
