@@ -115,7 +115,10 @@ def _is_installed(file: Path) -> bool:
 
 def _reject_network(event: str, arguments: tuple[Any, ...]) -> None:
     """Keep a client library in the program from reaching real infrastructure. This is no sandbox for hostile code."""
-    is_sending = event in ("socket.connect", "socket.sendto") and arguments[0].family != socket.AF_UNIX
+    is_sending = event in ("socket.connect", "socket.sendto") and arguments[0].family in (
+        socket.AF_INET,
+        socket.AF_INET6,
+    )
     if is_sending or event in ("socket.getaddrinfo", "socket.gethostbyname"):
         raise PermissionError("this command gives the program no network")
 
