@@ -9,17 +9,14 @@ import os
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from talos_stacks.core.console.terminal import warn
-from talos_stacks.core.trees import find_value
 from talos_stacks.engine.stack_file import IN_PROGRAM, StackFile
+from talos_stacks.engine.workspace.projectfile import read_setting
 from talos_stacks.findings import Finding, FindingsError, Location, format_path, join_names
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project.own_code import PROGRAM, passes_patches
 from talos_stacks.topology.stackfile import PARTS
 from talos_stacks.topology.unknown_values import OutputKind, UnknownValues
@@ -146,17 +143,11 @@ def _failure(message: str, hint: str) -> FindingsError:
 
 def _is_main(folder: Path) -> bool:
     """Return whether Pulumi runs the folder's ``__main__.py``. An inline program has none, or an unused one."""
-    main = folder / str(_project_setting(folder, "main") or ".")
+    main = folder / str(read_setting(folder, "main") or ".")
     return (folder / PROGRAM).is_file() and main.resolve() in (folder.resolve(), (folder / PROGRAM).resolve())
 
 
 def _find_python(project: Path) -> str:
     """Return the Python that has the program's packages."""
-    python = project / str(_project_setting(project, "runtime", "options", "virtualenv") or ".venv") / "bin/python"
+    python = project / str(read_setting(project, "runtime", "options", "virtualenv") or ".venv") / "bin/python"
     return str(python.absolute()) if python.exists() else sys.executable
-
-
-def _project_setting(folder: Path, *keys: str) -> object:
-    with suppress(OSError, ValueError, ConfigError, IndexError):  # Other commands report an invalid file.
-        return find_value(load((folder / "Pulumi.yaml").read_text(encoding="utf-8-sig"))[0], *keys)
-    return None

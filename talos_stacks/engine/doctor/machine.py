@@ -24,11 +24,10 @@ from talos_stacks.engine.tools import PULUMI, ToolError, find_tool, format_versi
 from talos_stacks.engine.tools.plugins import find_plugin, package_version
 from talos_stacks.engine.tools.shims import find_language_host
 from talos_stacks.engine.tools.sources import DOWNLOADS_VARIABLE, PIN_VARIABLE, download_host, is_fallback_allowed
+from talos_stacks.engine.workspace.projectfile import read_setting
 from talos_stacks.findings import Finding, FindingsError, join_names
 from talos_stacks.lifecycle.node.task_inputs import use_routes
 from talos_stacks.machineconfig.checks.talosctl import client_version
-from talos_stacks.machinery.errors import ConfigError
-from talos_stacks.machinery.yaml.load import load
 from talos_stacks.platforms.bare_metal.servers import is_reachable
 from talos_stacks.project.environment import older_python_in
 from talos_stacks.project.lock import read_lock
@@ -133,11 +132,8 @@ def _is_generated(folder: Path) -> bool:
 
 
 def _runtime_options(folder: Path) -> Mapping[str, str]:
-    try:
-        options = load((folder / "Pulumi.yaml").read_text(encoding="utf-8-sig"))[0]["runtime"]["options"]
-        return {key: str(value) for key, value in options.items()}
-    except OSError, ValueError, ConfigError, LookupError, TypeError, AttributeError:  # Pulumi reports the file.
-        return {}
+    options = read_setting(folder, "runtime", "options")
+    return {key: str(value) for key, value in options.items()} if isinstance(options, dict) else {}
 
 
 def _succeeds(*command: str) -> bool:

@@ -1,18 +1,27 @@
-"""Validate Pulumi.yaml."""
+"""Read and validate Pulumi.yaml."""
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from talos_stacks.core import limits
 from talos_stacks.core.errors import CliError
+from talos_stacks.core.trees import find_value
 from talos_stacks.findings import Location
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import Entry, parse_entries
-from talos_stacks.machinery.yaml.load import MappingNode
+from talos_stacks.machinery.yaml.load import MappingNode, load
 from talos_stacks.topology.stackfile.syntax import keys_of
 
 FILE = "Pulumi.yaml"
 _RUNTIME = "python"
+
+
+def read_setting(folder: Path, *keys: str) -> object:
+    """Return the value under some keys, or None if it is missing. ``check`` reports an invalid file."""
+    with suppress(OSError, ValueError, ConfigError, IndexError):
+        return find_value(load((folder / FILE).read_text(encoding="utf-8-sig"))[0], *keys)
+    return None
 
 
 def check(folder: Path) -> None:
