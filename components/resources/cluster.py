@@ -8,7 +8,8 @@ import pulumi
 
 from talos_stacks.clients.talos.machine_config import declared, digest, parse_objects, settings_digest
 from talos_stacks.core import tokens
-from talos_stacks.core.secrets.formats import has_secret_kind, is_clearly_public, manifest_may_have_secret
+from talos_stacks.core.secrets.formats import has_secret_kind, manifest_may_have_secret
+from talos_stacks.core.secrets.public import is_clearly_public
 from talos_stacks.lifecycle.inputs import REPEAT
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests import spec

@@ -13,13 +13,12 @@ from typing import Any
 
 from talos_stacks.core.secrets.formats import (
     SWITCHES,
-    is_clearly_public,
-    is_referring_name,
     is_secret_key,
     is_sensitive_name,
     manifest_may_have_secret,
     value_may_be_secret,
 )
+from talos_stacks.core.secrets.public import is_clearly_public, is_referring_name
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml

@@ -24,11 +24,11 @@ from talos_stacks.core.secrets.formats import (
     assigns_secret,
     has_secret_format,
     has_secret_line,
-    is_public_entry,
     is_sensitive_name,
     may_have_secret,
 )
 from talos_stacks.core.secrets.masking import contains_secret
+from talos_stacks.core.secrets.public import is_public_entry
 from talos_stacks.machineconfig.model import PatchDocument, parse
 from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
 from talos_stacks.machineconfig.placeholder import (

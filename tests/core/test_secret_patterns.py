@@ -7,13 +7,13 @@ import pytest
 from talos_stacks.core.secrets.formats import (
     assigns_secret,
     has_secret_line,
-    is_clearly_public,
     is_sensitive_name,
     may_have_secret,
     redact_private_keys,
     replace_encoded,
     value_may_be_secret,
 )
+from talos_stacks.core.secrets.public import is_clearly_public
 
 CERTIFICATE = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----"
 

@@ -1,10 +1,10 @@
-"""What a secret looks like: its formats, the names that it is given, and the values that cannot be one.
+"""What a secret looks like: its formats, and the names that it is given.
 
 There are three degrees, and each includes the one before it:
 
 - ``has_secret_format``, ``has_secret_line`` and ``assigns_secret`` are certain, so `check` can reject what they find.
 - ``may_have_secret`` and ``is_sensitive_name`` also accept a suspicion. Output hides what they find.
-- Whatever ``is_clearly_public`` does not accept is unknown. An import and the Pulumi state encrypt it.
+- Whatever ``public.py`` does not accept is unknown. It is not shown to other people, and is stored encrypted.
 """
 
 import base64
@@ -86,53 +86,10 @@ _REFERENCE = re.compile(
     re.IGNORECASE | re.MULTILINE,
 )
 """A key in a Kubernetes manifest that is not itself a secret: a Secret reference, a nested section or a boolean."""
-_REFERRING_FLAG = re.compile(r"--[\w-]+-(?:name|namespace|file|path|dir)=[\w./$()-]+(?!\S)")
+REFERRING_FLAG = re.compile(r"--[\w-]+-(?:name|namespace|file|path|dir)=[\w./$()-]+(?!\S)")
 """A flag such as --secret-name=ca or --token-file=/run/token, which only says where a secret is."""
 _SECRET_KIND = re.compile(r"""\bkind["']?\s*:\s*(?:[&!]\S*\s+)*["']?Secret(?:List)?\b""")
 _SECRET_DATA = re.compile(r"""\b(?:data|stringData)["']?\s*:""")
-
-_NAME_WORDS = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
-_REFERRING_NAMES = frozenset(("dir", "file", "name", "namespace", "path", "ref"))
-"""The last words of names whose values only say where a secret is."""
-_UNCLEAR_NAMES = frozenset(("auth", "code", "key", "pin", "psk", "pw", "pwd", "salt", "seed"))
-"""The last words of names under which even a short value may be a secret."""
-_SETTING_NAMES = """action addr address algorithm annotation arch backend branch burst bytes chart checksum cidr claim
-    class cluster component controller count database device directory dispatch domain driver effect email encoding
-    engine env environment feature filter format fstype gate group host hostname image instance interface interval ipam
-    issuer kind label lang level limit locale max method metric min mode model operator period platform policy port
-    prefix profile protocol provider proxy range region release replacement repo repository resource revision role
-    runtime schedule scheme scope second selector service size source state strategy subnet suffix tag target threshold
-    tier timeout timezone tunnel type tz user username verb version zone"""
-_SETTING_WORDS = """agent all allow always any apply auto bash block check cluster console controller crd create debug
-    default deny development disable drop enable error exec fatal global high host http https info install ipv4 ipv6
-    json kube-system kubernetes linux local localhost manager medium native never none null production proxy serve
-    server sleep staging start status stderr stdout strict text trace tunnel version vxlan warn warning worker yaml"""
-_PUBLIC_NAMES = _REFERRING_NAMES.union(_SETTING_NAMES.split())
-"""The last words of names that are known to be settings."""
-_PUBLIC_WORDS = SWITCHES.union(_SETTING_WORDS.split())
-_EXPANSION = r"\$\(\w+\)|\$\{[A-Z_][A-Z0-9_]*\}"
-_VARIABLE = rf"{_EXPANSION}|\$[A-Z_]+|\{{\{{[\s\w.$|-]*\}}\}}"
-_LOCATION = re.compile(rf"{_VARIABLE}|(?:/[a-z0-9_.-]+){{2,}}\.(?:conf|crt|json|key|pem|ya?ml)")
-"""A variable or a file, which says where a value is, even under the name of a secret."""
-_FLAG = re.compile(r"--([\w.-]+)=(.*)")
-_HOST = r"[a-z0-9-]+(?:\.[a-z0-9-]+)*"
-_PUBLIC_FORM = re.compile(
-    rf"""
-    [A-Za-z0-9]{{1,3}} | [\[\]{{}}()*/.|&;%\\-]{{1,2}} | {_VARIABLE}
-    | -?\d{{1,4}}(?:\.\d{{1,4}})? | (?:\d{{1,5}}(?:\.\d+)?(?:[nmu]?s|[mhd%]|[kKMGT]i?B?))+  # a number, with a unit
-    | v?\d{{1,3}}(?:\.\d{{1,3}}){{1,3}}(?:[:/]\d{{1,5}})? | :\d{{1,5}}  # a version, an address
-    | (?=.*::|(?:\w+:){{5}})\[?[0-9a-f]{{0,4}}(?::[0-9a-f]{{0,4}}){{2,7}}\]?(?:[:/]\d{{1,5}})?
-    | \*?\.{_HOST} | {_HOST}(?::\d{{2,5}}|\.(?:com|net|org|io|dev|local|internal|lan|svc|example))  # a host
-    | (?:unix://)?(?:/(?:\d{{0,2}}[a-z_.-]{{1,32}}\d{{0,2}}|v\d[\d.]*))+/?  # a path
-    | (?!.*hook)[a-z+]+://(?:{_HOST}|\[[0-9a-f:]+\])(?::\d+)?(?:/(?:[a-z_.-]{{1,24}}|v\d[\d.]*))*/?  # a URL
-    | --[a-z][a-z0-9.-]* | -(?!p[a-z]{{4}})[A-Za-z][a-z-]*  # a flag, but not -pPASSWORD
-    """,
-    re.VERBOSE,
-)
-_WORD_OF_SETTING = re.compile(r"[\w./:@=+*-]+")
-_ASSIGNMENT = re.compile(r"""(?:export |- )?["']?(?P<name>[\w./-]+)["']?(?: *= *|: +|:$)(?!=*$(?<==))(?P<value>.*)""")
-_SECTION = re.compile(r"""\[[\w ."'/:\[\]-]+\]|---""")
-_SEPARATORS = re.compile(rf"""[\s,"']+|{_EXPANSION}""")
 
 
 def has_secret_format(text: str) -> bool:
@@ -191,7 +148,7 @@ def manifest_may_have_secret(text: str) -> bool:
 
 def value_may_be_secret(name: str, value: str) -> bool:
     """Return whether a value in a Kubernetes object, or its name, suggests a secret."""
-    text = _REFERRING_FLAG.sub("", without_certificates(value))
+    text = REFERRING_FLAG.sub("", without_certificates(value))
     # Without the quote, a password that starts with a bracket would count as a nested section.
     return bool(text.strip()) and (manifest_may_have_secret(text) or manifest_may_have_secret(f'{name}: "{text}'))
 
@@ -217,63 +174,6 @@ def replace_encoded(text: str, replacement: str) -> str:
         return replacement if not match[0].islower() and _is_encoded(_DIGEST.sub("", match[0])) else match[0]
 
     return _ENCODED.sub(replace, text)
-
-
-def is_referring_name(name: str) -> bool:
-    """Return whether a name, such as ``secretName`` or ``TOKEN_FILE``, is for the location of a secret."""
-    return has_last_word(name, _REFERRING_NAMES)
-
-
-def may_name_secret(name: str) -> bool:
-    """Return whether even a short or ordinary value may be a secret under this name."""
-    return (is_sensitive_name(name) or has_last_word(name, _UNCLEAR_NAMES)) and not is_referring_name(name)
-
-
-def is_public_entry(name: str, value: str) -> bool:
-    """Return whether an entry of a Kubernetes Secret is a certificate, or a setting such as ``type`` or ``url``."""
-    is_setting = has_last_word(name, _PUBLIC_NAMES | {"url"}) and is_clearly_public(name, value)
-    return is_setting or without_certificates(value).strip().lower() in SWITCHES
-
-
-def is_clearly_public(name: str, value: str) -> bool:
-    """Return whether free text, such as a variable, an argument or a config file, evidently has no secret.
-
-    It has none if each word has a form that secrets do not have, or belongs to a name that is known to be a setting.
-    """
-    text = without_certificates(value).strip()
-    if text.lower() in SWITCHES or _LOCATION.fullmatch(text):
-        return True
-    if may_name_secret(name):
-        return False
-    if flag := _FLAG.fullmatch(text):
-        return is_clearly_public(flag[1], flag[2])
-    if manifest_may_have_secret(_REFERRING_FLAG.sub("", text)):
-        return False
-    if "\n" in text:
-        lines = map(str.strip, text.splitlines())
-        return all(line.startswith("#") or _SECTION.fullmatch(line) or _has_public_words("", line) for line in lines)
-    return _has_public_words(name, text)
-
-
-def _has_public_words(name: str, line: str) -> bool:
-    is_setting = has_last_word(name, _PUBLIC_NAMES)
-    if not is_setting and (assignment := _ASSIGNMENT.fullmatch(line)):
-        return is_clearly_public(assignment["name"], assignment["value"].strip("\"',[] "))
-    return all(
-        word.lower() in _PUBLIC_WORDS or _PUBLIC_FORM.fullmatch(word) or (is_setting and _is_word_of_setting(word))
-        for word in _SEPARATORS.split(line)
-    )
-
-
-def _is_word_of_setting(word: str) -> bool:
-    """A URL has a form of its own, because a token can be a part of its path. So can a login be before an @."""
-    return bool(_WORD_OF_SETTING.fullmatch(word)) and not re.search(r"://|:.*@(?!sha256:)", word)
-
-
-def has_last_word(name: str, words: frozenset[str]) -> bool:
-    """Return whether the last word of a name is one of these, or the plural of one."""
-    last = "".join(_NAME_WORDS.findall(name)[-1:]).lower()
-    return not words.isdisjoint((last, last.removesuffix("s"), last.removesuffix("es")))
 
 
 def _is_encoded(run: str) -> bool:

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Any
 
 from talos_stacks.core.run_log import log_folder
-from talos_stacks.core.secrets.formats import REDACTED, is_clearly_public
+from talos_stacks.core.secrets.formats import REDACTED
 from talos_stacks.core.secrets.masking import add_secrets
+from talos_stacks.core.secrets.public import is_clearly_public
 from talos_stacks.core.trees import walk
 from talos_stacks.engine import backend, stack_file
 from talos_stacks.engine.cluster.context import run_async

@@ -8,12 +8,12 @@ from talos_stacks.core.secrets.formats import (
     REDACTED,
     cut_at_secret,
     has_secret_object,
-    is_clearly_public,
     is_secret_key,
     manifest_may_have_secret,
     redact_private_keys,
 )
 from talos_stacks.core.secrets.masking import add_secrets, mask
+from talos_stacks.core.secrets.public import is_clearly_public
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.paths import leaves, without_indexes
 from talos_stacks.machineconfig.placeholder import is_manifest_path

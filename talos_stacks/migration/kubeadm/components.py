@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from talos_stacks.core.secrets.formats import is_clearly_public
+from talos_stacks.core.secrets.public import is_clearly_public
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.releases.talos_features import accepts_argument_lists

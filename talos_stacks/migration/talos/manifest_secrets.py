@@ -4,14 +4,14 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from talos_stacks.core.secrets.formats import has_last_word, is_sensitive_name, manifest_may_have_secret
+from talos_stacks.core.secrets.formats import is_sensitive_name, manifest_may_have_secret
+from talos_stacks.core.secrets.public import has_last_word, has_random_word
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml, literal_block, properties_of
 from talos_stacks.machineconfig.kubernetes_secrets import ManifestValue, mappings_in, secrets_of, values_of
 from talos_stacks.machineconfig.placeholder import placeholder, substitute_in_manifest
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import MappingNode, Node, ScalarNode
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
-from talos_stacks.migration.talos.public_values import has_random_word
 
 _COMMENT = re.compile(r"#[ \t]*(\S[^\r\n]*(?:[\r\n]\s*#[^\r\n]*)*)")
 """Comment lines with only blank lines between them, which can hold a whole Secret that is commented out."""
