@@ -10,7 +10,17 @@ import pytest
 import yaml
 
 from talos_stacks.cli.main import main
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4, FORMAT_6, FORMAT_10, since, unpack
+from tests.compatibility.releases import (
+    FORMAT_1,
+    FORMAT_2,
+    FORMAT_3,
+    FORMAT_4,
+    FORMAT_6,
+    FORMAT_10,
+    FORMAT_12,
+    since,
+    unpack,
+)
 
 pytestmark = pytest.mark.slow
 
@@ -20,6 +30,7 @@ STACKS = [
     *product((FORMAT_2, *since(FORMAT_3)), EXAMPLES),
     *product(since(FORMAT_4), ("racks",)),
     *product(since(FORMAT_6), ("hosts",)),
+    *product(since(FORMAT_12), ("remote",)),
 ]
 
 
@@ -66,7 +77,8 @@ def test_project_that_new_wrote_keeps_its_machine_configs_before_and_after_an_up
 @pytest.mark.parametrize("release", since(FORMAT_6))
 def test_update_leaves_no_call_of_a_removed_command(release, tmp_path):
     project = unpack(release, tmp_path) / "new"
-    shutil.copytree(project / "pipelines/github", project / ".github/workflows")
+    if release not in since(FORMAT_12):  # These releases left it to the user to copy the workflows.
+        shutil.copytree(project / "pipelines/github", project / ".github/workflows")
     assert main(["update", "--project", str(project), "--yes"]) == 0
     assert not (project / "stacks.mk").exists() and make_targets(project) == ["help", "setup"]
     assert not (project / "pipelines/github").exists()

@@ -13,6 +13,7 @@ created from the stack file of format 6. Format 8 (0.9.0) created both from the 
 In format 9 (0.10.0), both set ``rollout.workloadCheck``, and their control plane nodes have a data volume.
 In format 10 (0.11.0), ``racks`` has a patch in ``patches/stack/``.
 In format 11 (0.12.0), ``hosts`` has rotated its Talos CA, and ``new/`` has the pipelines for GitHub.
+In format 12 (0.16.0), ``racks`` has all four hooks, and the nodes of ``remote`` have public addresses and no firewall.
 ``new/`` is what `talos-stacks new` of a release wrote, without docs/ and with a made-up path in requirements.txt.
 """
 
@@ -22,7 +23,7 @@ from zipfile import ZipFile
 FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_4 = "98bf0404", "f5a527b9", "9687d95b", "4189304e"
 FORMAT_5, FORMAT_6 = "b8135f51", "fd3543ec"
 FORMAT_7, FORMAT_8, FORMAT_9, FORMAT_10 = "98380af5", "92343eaa", "b75d35c4", "1d080124"
-FORMAT_11 = "352a3c1c"
+FORMAT_11, FORMAT_12 = "352a3c1c", "d109e50c"
 RELEASES = (
     FORMAT_1,
     FORMAT_2,
@@ -36,6 +37,7 @@ RELEASES = (
     FORMAT_9,
     FORMAT_10,
     FORMAT_11,
+    FORMAT_12,
 )
 """The third is the last release that gave new nodes components without children. It has only the stack ``lab``."""
 
