@@ -92,6 +92,18 @@ async def test_unschedulable_pods_are_excused_only_where_no_node_could_run_them(
     assert ("is not scheduled: NoRoom" in await read_due("dead-statefulset-broken", nodes, pods)) is is_due
 
 
+@pytest.mark.parametrize(("unavailable", "is_due"), [(1, True), (2, False)])
+async def test_each_unavailable_node_excuses_only_one_stranded_pod(unavailable, is_due, monkeypatch):
+    recorded = RECORDED["dead-deployment"]
+    size, status = recorded["workload"]["spec"]["replicas"], recorded["statuses"][-1]
+    counts = {"replicas": size, "updatedReplicas": size, "availableReplicas": size - 2}
+    monkeypatch.setitem(recorded, "statuses", [status | counts])
+    pod = recorded["pods"][0] | {"spec": {}, "status": UNSCHEDULABLE}
+    pods = [pod | {"metadata": pod["metadata"] | {"name": name}} for name in ("one", "two")]
+    nodes = [node("w0"), *(node(f"down-{number}", "Unknown") for number in range(unavailable))]
+    assert bool(await read_due("dead-deployment", nodes, pods)) is is_due
+
+
 async def test_lack_of_workers_excuses_no_pod_that_fails_on_a_control_plane():
     failing = {"spec": {"nodeName": "cp1"}, "status": {"phase": "Running"}}
     pods = [pod | failing for pod in RECORDED["dead-statefulset-broken"]["pods"]]

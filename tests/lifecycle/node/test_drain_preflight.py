@@ -14,9 +14,9 @@ def _bare_pod(memory, monkeypatch):
     memory.kubernetes.add_pod("debug", "w2", owner="")
 
 
-async def check(memory, *names):
-    drained = [memory[name].ref for name in names]
-    await require_drainable(WorkloadCheck(), drained, memory.control_planes, memory.credentials, memory.report)
+async def check(memory, *names, **options):
+    drained, servers = [memory[name].ref for name in names], memory.control_planes
+    await require_drainable(WorkloadCheck(), drained, servers, memory.credentials, memory.report, **options)
 
 
 @pytest.mark.parametrize("name", ["w1", "w2"])
@@ -35,6 +35,15 @@ async def test_pod_is_only_a_warning_if_another_drained_node_needs_a_repair(memo
     await check(memory, "w1", "w2")
     (warning,) = memory.warnings
     assert WILL_STOP in warning and "default/debug" in warning
+
+
+async def test_pod_does_not_stop_the_repair_of_a_node_that_needs_no_drain(memory):
+    with pytest.raises(OperationError, match="no node was drained"):
+        await check(memory, "w2", changing=[memory["w1"].ref])
+    memory["w1"].unmet = ("services",)
+    await check(memory, "w2", changing=[memory["w1"].ref])
+    (warning,) = memory.warnings
+    assert WILL_STOP in warning
 
 
 async def test_pod_does_not_stop_the_repair_of_its_own_node(memory):
