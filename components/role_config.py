@@ -12,6 +12,7 @@ from talos_stacks.machineconfig.role_config import (
     EXAMPLE_NODES,
     require_same_patches,
     with_example_nodes,
+    without_default_disk,
     without_identity,
 )
 from talos_stacks.machineconfig.sources import Sources
@@ -37,7 +38,8 @@ def role_config(
         message = f"{subject}, checked as the node {EXAMPLE_NODES[0]}: {problem}"
         raise pulumi.RunError(plan.unknown.mask(message)) from None
     node = examples.topology.node(EXAMPLE_NODES[0])
-    patches = pulumi.Output.from_input(examples.filled_patches(node)).apply(without_identity)
+    filled = pulumi.Output.from_input(examples.filled_patches(node))
+    patches = filled.apply(lambda it: without_default_disk(examples.topology, node, without_identity(it)))
     return config_text(MachineConfigArgs(examples.topology, node, bundle, patches))
 
 

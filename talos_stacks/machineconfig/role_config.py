@@ -12,12 +12,23 @@ from talos_stacks.findings import NOTHING, Finding, FindingsError, Location
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.plan import Plan
-from talos_stacks.topology import Topology
+from talos_stacks.topology import Node, Topology
 
 EXAMPLE_NODES = ("any-machine", "any-other-machine")
 _IDENTITY = ("all/10-hostname.yaml", "all/60-certificates.yaml")
 """Without these patches, the platform sets the hostname, and Talos puts the machine's addresses in its certificate."""
-_LEASE_HINTS = {"bare-metal": "set platform.talosPlatform", "proxmox": "set platform.dhcp"}
+_INSTALL = "all/15-install.yaml"
+_NO_DISK_FIELD = "machine: { install: { disk: { $patch: delete } } }\n"
+"""Talos requires this field only on the platform metal. Without it, the installation from an ISO fails."""
+_NO_DISK_DOCUMENT = """apiVersion: v1alpha1
+kind: UnattendedInstallConfig
+provisioning: { diskSelector: { match: system_disk } }
+"""
+"""This document requires a selector. Talos reads it only before it is installed, when no disk is the system disk."""
+_LEASE_HINTS = {
+    "bare-metal": "set platform.talosPlatform if the machines are VMs, and list physical machines in `nodes`",
+    "proxmox": "set platform.dhcp",
+}
 _PINNED_HINT = (
     "keep it from this role; the built-in kubelet patch has the address with network.exactAddresses, and with IPv6"
 )
@@ -57,6 +68,20 @@ def _free_addresses(topology: Topology, zone: object) -> Iterator[str]:
 
 def without_identity(patches: Sequence[Patch]) -> list[Patch]:
     return [patch for patch in patches if patch_id(patch.source) not in _IDENTITY]
+
+
+def without_default_disk(topology: Topology, node: Node, patches: Sequence[Patch]) -> list[Patch]:
+    """Return patches that select only a disk from the node's ``installDisk`` or from the user's own patches.
+
+    Talos would erase the default disk of a machine that boots an ISO, and nothing checks these machines beforehand.
+    """
+    default = None if node.selected_disk else topology.platform.system_disk
+    position = 0  # The config that the patches apply to has a default too.
+    for index, patch in enumerate(patches):
+        if default and patch_id(patch.source) == _INSTALL and default in patch.text:
+            position = index + 1
+    text = _NO_DISK_DOCUMENT if "install-document" in topology.versions.documents else _NO_DISK_FIELD
+    return [*patches[:position], Patch(_INSTALL, text, is_built_in=True), *patches[position:]]
 
 
 def require_same_patches(plan: Plan) -> None:

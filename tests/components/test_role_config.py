@@ -11,6 +11,7 @@ from talos_stacks.findings import FindingsError
 from talos_stacks.machineconfig import render
 from talos_stacks.machineconfig.role_config import EXAMPLE_NODES, with_example_nodes
 from talos_stacks.machinery import parse_configuration
+from talos_stacks.machinery.validation import validate
 from talos_stacks.topology import load
 from tests.components.library_guide import snippet
 from tests.components.mocked import run_program
@@ -28,17 +29,18 @@ TOPOLOGY = {
     "roles": {"burst": {"labels": {"example.net/pool": "burst"}}},
     "nodes": [{"name": "cp", "role": "controlplane", "address": "10.0.1.254"}],
 }
+INSTALL = "apiVersion: v1alpha1\nkind: UnattendedInstallConfig\n"
 
 
-def run(folder, role="burst", patch=None, **keys):
+def run(folder, role="burst", patch=None, entry=None, **keys):
     def program():
         cluster = Cluster("main", ClusterArgs(TOPOLOGY | keys))
-        pulumi.export("config", config := cluster.machine_config(role))
+        pulumi.export("config", config := cluster.machine_config(role, entry))
         pulumi.export("isSecret", config.is_secret())
 
     if patch:
-        (folder / "talos-stacks.json").write_text("{}")
         (folder / "patches/role/burst").mkdir(parents=True)
+        (folder / "talos-stacks.json").write_text("{}")
         (folder / "patches/role/burst/70-own.yaml.j2").write_text(patch)
     return run_with_mocks(program, folder=folder, secrets={"talos-stacks:token": "hunter2"})
 
@@ -58,6 +60,23 @@ def test_config_joins_the_cluster_with_the_role_and_without_a_name_or_an_address
     assert not config.find("machine", "ca", "key") and "/hcloud-installer/" in text
     assert list(config.find("machine", "kubelet", "nodeIP", "validSubnets")) == ["10.0.1.0/24"]
     assert "any-machine" not in text and "10.0.1.253" not in text
+
+
+@pytest.mark.parametrize(
+    ("versions", "patch"),
+    [
+        (CONTRACT_1_13, "machine: {install: {disk: /dev/sda}}"),
+        (CONTRACT_1_14, INSTALL + "provisioning: {diskSelector: {match: 'disk.dev_path == \"/dev/sda\"'}}"),
+    ],
+)
+def test_config_selects_only_an_install_disk_that_the_user_has_chosen(tmp_path, versions, patch):
+    unchosen = run(tmp_path, versions=versions).outputs["config"]
+    chosen = run(tmp_path / "patched", versions=versions, patch=patch).outputs["config"]
+    assert "/dev/sda" in chosen
+    assert "/dev/" not in unchosen and "/hcloud-installer/" in unchosen
+    assert validate(parse_configuration(unchosen), "cloud") == validate(parse_configuration(chosen), "cloud")
+    by_key = run(tmp_path, versions=versions, entry={"installDisk": {"busPath": "/pci0000:00/0000:00:05.0/virtio2"}})
+    assert "05.0/virtio2" in by_key.outputs["config"] and "/dev/sda" not in by_key.outputs["config"]
 
 
 def test_config_has_the_secret_of_a_patch_that_no_node_gets(tmp_path):
