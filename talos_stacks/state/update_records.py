@@ -193,6 +193,17 @@ def has_unfinished_update(state: StateIndex) -> bool:
     return any(name in state.recorded(tokens.MEMBERSHIP) for name in begun["leaving"])
 
 
+def has_ended(state: StateIndex) -> bool:
+    """Return whether the last update that set out to change the cluster has come to its end.
+
+    A first update stores no beginning, because it has no way back. It has ended once ``Cluster`` has its outputs, which
+    is evidence only from the releases on that store their version.
+    """
+    has_begun = bool(state.recorded(tokens.CLUSTER) and state.cluster.outputs(tokens.MACHINE_SECRETS).get(WRITTEN_BY))
+    is_in_first_update = has_begun and not state.outputs(tokens.CLUSTER)
+    return not (is_in_first_update or has_unfinished_update(state))
+
+
 def reset_memberships(state: StateIndex) -> dict[str, StateResource]:
     """Return the Memberships of the nodes that a refresh found reset or reverted to kubeadm."""
     return {name: item for name, item in state.cluster.recorded(tokens.MEMBERSHIP).items() if item.outputs.get("stage")}

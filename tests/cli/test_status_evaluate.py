@@ -8,6 +8,7 @@ import pytest
 
 from talos_stacks.clients.kubernetes.nodes import UNINITIALIZED, Node
 from talos_stacks.clients.talos.models import EtcdMember
+from talos_stacks.core import tokens
 from talos_stacks.engine.status.collect import ClusterObservation
 from talos_stacks.engine.status.desired import DesiredState
 from talos_stacks.engine.status.evaluate import (
@@ -25,7 +26,9 @@ from talos_stacks.lifecycle.health.etcd_maintenance import EtcdReport
 from talos_stacks.lifecycle.health.members import EtcdCluster, NodeView
 from talos_stacks.lifecycle.inspection.effects import SECURE_BOOT, Inspection
 from talos_stacks.lifecycle.inspection.fit import SECURE_BOOT_OFF
+from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
+from talos_stacks.state.update_records import BEGUN, FINISHED, WRITTEN_BY, begun_output, finished_output
 from talos_stacks.topology import load
 from tests.cli.states import with_configs
 from tests.topology.stacks import valid
@@ -211,3 +214,34 @@ def test_node_that_answers_without_etcd_is_named_while_quorum_is_lost():
     lines = list(EtcdCluster.of(views).describe_missing_votes())
     assert lines == ["cp2 answers, but runs no etcd member: etcd is Preparing; see its service"]
     assert list(EtcdCluster.of(views[1:]).describe_missing_votes()) == [], "etcd may not be bootstrapped yet"
+
+
+def stored_update(cluster_outputs, **secrets_outputs):
+    resources = {tokens.CLUSTER: cluster_outputs, tokens.MACHINE_SECRETS: secrets_outputs}
+    return StateIndex(
+        {"urn": f"urn::project::{tokens.CLUSTER}${kind}::name", "type": kind, "outputs": outputs}
+        for kind, outputs in resources.items()
+    )
+
+
+RELEASE, ENDED = {WRITTEN_BY: "0.16.0"}, {"kubeconfig": "", FINISHED: finished_output("a", ())}
+
+
+@pytest.mark.parametrize(
+    ("state", "is_unfinished"),
+    [
+        pytest.param(stored_update({}, **RELEASE), True, id="first update failed"),
+        pytest.param(stored_update({"kubeconfig": ""}, **RELEASE), False, id="first update succeeded"),
+        pytest.param(stored_update(ENDED, **RELEASE, **{BEGUN: begun_output("b", ())}), True, id="later one failed"),
+        pytest.param(stored_update(ENDED, **RELEASE, **{BEGUN: begun_output("a", ())}), False, id="later one ended"),
+    ],
+)
+def test_unfinished_update_is_a_finding_and_blocks_later_stacks(state, is_unfinished) -> None:
+    topology = load(valid())
+    reports = {node.name: NodeReport(version=TALOS) for node in topology.nodes}
+    observed = ClusterObservation(reports, EtcdReport(EtcdCluster.of([]), {}, None), {})
+    desired = DesiredState(topology, None, {}, resources=state)
+    for lines in (Status.of("lab", desired, observed).findings, rollout_blockers(desired, observed)):
+        assert any(line.startswith("the last update has not finished") for line in lines) is is_unfinished
+    running = Status.of("lab", desired, observed, is_updating=lambda: True).findings
+    assert ("an update is running; check again when it has finished" in running) is is_unfinished

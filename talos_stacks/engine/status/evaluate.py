@@ -21,7 +21,7 @@ from talos_stacks.lifecycle.node.open_records import Work, combine_per_node
 from talos_stacks.machinery.releases.compatibility import NEWEST_TALOS, CommunitySupport, community_support
 from talos_stacks.machinery.releases.versions import Contract, Version, parse_tag
 from talos_stacks.state.resource import CA_KINDS, KINDS
-from talos_stacks.state.update_records import has_unfinished_update
+from talos_stacks.state.update_records import has_ended
 from talos_stacks.topology import Node, Topology
 
 _GUIDE = "docs/reference/versions.md#community-support"
@@ -129,6 +129,7 @@ class Status:
         pending = () if observed.total_loss else tuple(_pending_changes(desired, observed))
         findings = (
             *_file_findings(desired),
+            *_update_findings(desired, is_updating),
             *_program_findings(desired, pending),
             *_version_findings(desired, observed),
             *_node_findings(topology, observed, unfinished),
@@ -174,6 +175,7 @@ def rollout_blockers(desired: DesiredState, observed: ClusterObservation) -> Ite
     """
     topology = desired.topology.without_held_nodes()
     yield from _file_findings(desired)
+    yield from _update_findings(desired)
     yield from _version_findings(desired, observed)
     yield from _node_findings(topology, observed)
     yield from (str(record) for record in combine_per_node(observed.open_records) if not record.is_held)
@@ -215,8 +217,15 @@ def _program_findings(desired: DesiredState, pending: Iterable[str]) -> Iterator
         yield from (f"the program has no Cluster, so `up` does not do this: {line}" for line in pending)
     elif desired.is_stored:
         yield from (f"the topology of the last update still needs this: {line}" for line in pending)
-        if desired.resources and has_unfinished_update(desired.resources):
-            yield "the last update has not finished; `talos-stacks preview` shows what is left"
+
+
+def _update_findings(desired: DesiredState, is_updating: Callable[[], bool] = lambda: False) -> Iterator[str]:
+    if desired.resources is None or has_ended(desired.resources):
+        return
+    if is_updating():
+        yield "an update is running; check again when it has finished"
+    else:
+        yield "the last update has not finished; run `talos-stacks up` to finish it, or after a revert to undo it"
 
 
 def _withheld_notes(observed: ClusterObservation) -> Iterator[str]:

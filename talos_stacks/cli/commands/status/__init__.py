@@ -80,7 +80,7 @@ _EPILOG = """examples:
 exit codes:
   0  the cluster is healthy and matches the stack file
   1  error in the stack file, state or credentials, or no node is reachable
-  2  something is unhealthy or unknown, or `up` has changes to make"""
+  2  something is unhealthy or unknown, an update is unfinished, or `up` has changes to make"""
 
 
 @command("status", help=_ABOUT, epilog=_EPILOG)
