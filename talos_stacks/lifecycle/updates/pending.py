@@ -61,6 +61,12 @@ class PendingChanges:
         return [kind for kind in KINDS if getattr(requested, kind) > self.state.completed_rotations.get(kind, 0)]
 
     @property
+    def new_rotations(self) -> list[str]:
+        """The keys of ``secrets.rotations`` whose new secret is not in the state yet, and can still be lowered."""
+        requested = self.topology.secrets.rotations
+        return [kind for kind in KINDS if getattr(requested, kind) > self.state.started_rotations.get(kind, 0)]
+
+    @property
     def contract(self) -> ContractChange | None:
         """The change of the contract, in either direction."""
         old = read_contract(self.state.contract)

@@ -27,6 +27,7 @@ BREAKING_CHANGE = "breaking-change"
 ENCRYPTION_PROVIDER = "encryption-provider"
 UNMANAGED_ENDPOINT = "unmanaged-endpoint"
 WORKER_RENAME = "worker-rename"
+UNLISTED_NODES = "unlisted-nodes"
 CHANGE_CHECKS = {
     TOKEN_ISSUER: "Reject a change that invalidates the service account tokens of running pods.",
     CNI_CHANGE: "Reject a change of the CNI or of kube-proxy in a running cluster.",
@@ -35,6 +36,7 @@ CHANGE_CHECKS = {
     ENCRYPTION_PROVIDER: "Reject removing an encryption provider that older Secrets may still need.",
     UNMANAGED_ENDPOINT: "Reject stopping a kubeadm control plane before the endpoint leads to its successor.",
     WORKER_RENAME: "Reject renaming a worker, whose pods would restart without a drain.",
+    UNLISTED_NODES: "Reject a CA rotation that cuts off a ready Node which the stack does not list.",
     **SUMMARIES,
 }
 """The summaries of the change rules that can be waived. They need the state, so only a preview or update runs them."""

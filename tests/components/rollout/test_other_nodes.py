@@ -1,11 +1,14 @@
-"""The Nodes that the stack does not list: a rotation names them, and no update changes them."""
+"""The Nodes that the stack does not list: a rotation does not cut them off unasked, and no update changes them."""
 
 from copy import deepcopy
+from dataclasses import replace
 from unittest.mock import AsyncMock
 
+import pulumi
 import pytest
 from talos_stacks.components.update import checks, other_nodes
 
+from talos_stacks.topology import Waiver
 from talos_stacks.topology.settings import Rotations
 from tests.clients.kubernetes.server import node
 from tests.components.mocked import registered
@@ -24,40 +27,53 @@ def stack_with_other_node(deploy):
 
 @pytest.fixture
 def warnings_before(stack_with_other_node, plan, monkeypatch):
-    """A function that returns the warnings before the rotation of a secret."""
+    """A function that checks the rotation of a secret, and returns the warnings."""
     monkeypatch.setattr(other_nodes, "is_part_of_update", lambda: True)
     monkeypatch.setattr(other_nodes, "admin_candidates", lambda _: [stack_with_other_node.memory.credentials])
-    monkeypatch.setattr("pulumi.log.warn", (lines := []).append)
+    monkeypatch.setattr(other_nodes, "validation_error", lambda errors: pulumi.RunError("\n".join(map(str, errors))))
 
-    async def run(kind):
+    async def run(kind, waived="", has_begun=False):
+        monkeypatch.setattr("pulumi.log.warn", (lines := []).append)
         topology = plan(Commit()).topology
         secrets = topology.secrets.model_copy(update={"rotations": Rotations(**{kind: 1})})
-        await other_nodes.name_missed_nodes(
-            topology.model_copy(update={"secrets": secrets}), stack_with_other_node.state
+        waivers = (Waiver(check=waived, reason="they are replaced"),) if waived else ()
+        state = replace(stack_with_other_node.state, started_rotations={kind: int(has_begun)})
+        await other_nodes.check_unlisted_nodes(
+            topology.model_copy(update={"secrets": secrets, "waivers": waivers}), state
         )
         return lines
 
     return run
 
 
-@pytest.mark.parametrize(
-    ("kind", "effect"), [("kubernetes", "kubelets lose"), ("talos", "Talos API"), ("token", "no machine can join")]
-)
-async def test_rotation_names_only_the_nodes_outside_the_stack(warnings_before, kind, effect):
-    (warning,) = await warnings_before(kind)
-    assert effect in warning and ": scaled; replace their machines" in warning
+@pytest.mark.parametrize(("kind", "effect"), [("kubernetes", "kubelets lose"), ("talos", "Talos API")])
+async def test_rotation_cuts_off_a_ready_node_only_with_a_waiver_or_once_it_has_begun(warnings_before, kind, effect):
+    for waived in ("", "worker-rename"):
+        with pytest.raises(pulumi.RunError, match=rf"rotations.{kind}: .*{effect}.*: scaled; .*\[unlisted-nodes\]"):
+            await warnings_before(kind, waived)
+    for options in ({"waived": "unlisted-nodes"}, {"has_begun": True}):
+        (warning,) = await warnings_before(kind, **options)
+        assert effect in warning and ": scaled; replace their machines" in warning
 
 
-async def test_rotation_that_misses_no_node_warns_of_nothing(warnings_before, stack_with_other_node):
+async def test_rotation_that_cuts_off_no_ready_node_passes(warnings_before, stack_with_other_node):
+    kubernetes = stack_with_other_node.memory.kubernetes
     assert await warnings_before("etcd") == []
-    del stack_with_other_node.memory.kubernetes.nodes["scaled"]
+    assert "no machine can join" in (await warnings_before("token"))[0]
+    kubernetes.set_ready("scaled", "Unknown")
+    assert ": scaled; replace their machines" in (await warnings_before("kubernetes"))[0]
+    del kubernetes.nodes["scaled"]
     assert await warnings_before("kubernetes") == []
 
 
-async def test_rotation_says_that_it_could_not_look(warnings_before, stack_with_other_node):
+async def test_nodes_that_cannot_be_read_stop_only_a_rotation_that_has_not_begun(
+    warnings_before, stack_with_other_node
+):
     stack_with_other_node.memory["cp1"].is_on = False
-    (warning,) = await warnings_before("kubernetes")
-    assert warning.startswith("cannot check for Nodes outside the stack")
+    with pytest.raises(pulumi.RunError, match="the list of Nodes cannot be read"):
+        await warnings_before("kubernetes")
+    for options in ({"waived": "unlisted-nodes"}, {"has_begun": True}):
+        assert "cannot be read" in (await warnings_before("kubernetes", **options))[0]
 
 
 async def test_upgrades_and_a_retirement_leave_the_node_alone(stack_with_other_node, plan):
@@ -68,7 +84,9 @@ async def test_upgrades_and_a_retirement_leave_the_node_alone(stack_with_other_n
     assert kubernetes.nodes["scaled"] == before and "w2" not in kubernetes.nodes
 
 
-def test_every_update_looks_for_the_nodes_that_a_rotation_misses(monkeypatch):
-    monkeypatch.setattr(checks, "name_missed_nodes", look := AsyncMock())
-    registered(lab_cluster())
-    look.assert_awaited_once()
+def test_every_update_checks_the_nodes_before_a_rotation_calls_its_first_hook(monkeypatch):
+    monkeypatch.setattr(checks, "check_unlisted_nodes", AsyncMock(side_effect=pulumi.RunError("cut off")))
+    monkeypatch.setattr(checks, "require_rotatable_nodes", begin := AsyncMock())
+    with pytest.raises(pulumi.RunError, match="cut off"):
+        registered(lab_cluster())
+    begin.assert_not_awaited()
