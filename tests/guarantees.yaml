@@ -191,6 +191,9 @@ Updates:
       - components/rollout/test_repeated_gates.py::test_new_node_without_a_node_fails_every_update_until_it_is_healthy
       - components/rollout/test_repeated_gates.py::test_only_dead_nodes_retire_while_another_is_broken_and_the_update_fails
       - cli/node_commands/test_open_work.py::test_entry_of_another_node_fails_the_command_unless_it_is_held
+  - text: '`status` is not healthy while an update is unfinished.'
+    every_run:
+      - cli/test_status_evaluate.py::test_unfinished_update_is_a_finding_and_blocks_later_stacks
   - text: '`status` gives one next command for each node with unfinished work.'
     every_run:
       - lifecycle/node/test_open_records.py::test_status_has_one_line_and_one_command_for_a_node_with_every_record
@@ -292,6 +295,12 @@ Updates:
       - e2e/test_cloud_machines.py::test_talos_is_upgraded
       - e2e/test_cloud_machines.py::test_old_control_plane_leaves_at_its_old_public_address
       - e2e/test_cloud_machines.py::test_destroy_resets_and_deletes_every_machine
+  - text: A new public address needs a firewall or a waiver.
+    every_run:
+      - state/test_known_findings.py::test_further_public_address_needs_a_firewall_or_a_waiver
+  - text: A rotation cuts off a ready Node that the stack does not list only with a waiver.
+    every_run:
+      - components/rollout/test_other_nodes.py::test_rotation_cuts_off_a_ready_node_only_with_a_waiver_or_once_it_has_begun
   - text: A machine that lacks its node's address gets no config at a public address.
     every_run:
       - e2e/test_cloud_machines.py::test_stack_file_with_machines_behind_nat_stops_at_swapped_addresses_and_then_comes_up

@@ -1,13 +1,16 @@
 """Which of a stack's public addresses and port forwards are deployed."""
 
 import json
+from collections.abc import Mapping
 from ipaddress import ip_address
 
 from talos_stacks.core import tokens
+from talos_stacks.machineconfig.addresses import parse_address
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.index import StateIndex
 from talos_stacks.state.resource import reveal
 from talos_stacks.topology import Node, Topology
+from talos_stacks.topology.platforms.bare_metal.settings import BareMetalNode
 from talos_stacks.topology.platforms.openstack.settings import OpenStackSettings
 from talos_stacks.topology.platforms.scaleway.settings import ScalewaySettings
 
@@ -15,8 +18,8 @@ _LIFECYCLE_PROVIDER = f"{tokens.PROVIDER_PREFIX}talos-lifecycle"
 
 
 def with_deployed_exposure(topology: Topology, state: DeployedState, resources: StateIndex) -> Topology:
-    """Return the topology without the public addresses and port forwards that the next update would add."""
-    platform, nodes = topology.platform, topology.nodes
+    """Return the topology without the floating IPs and port forwards that the next update would add."""
+    platform = topology.platform
     if not isinstance(platform, (OpenStackSettings, ScalewaySettings)):
         return topology
     changes: dict[str, object] = {}
@@ -29,8 +32,7 @@ def with_deployed_exposure(topology: Topology, state: DeployedState, resources: 
             changes["load_balancer"] = False
         if platform.gateway and not _is_in_certificates(str(platform.gateway.address), state):
             changes["gateway"] = None
-        nodes = tuple(_with_deployed_addresses(node, resources) for node in nodes)
-    return topology.model_copy(update={"platform": platform.model_copy(update=changes), "nodes": nodes})
+    return topology.model_copy(update={"platform": platform.model_copy(update=changes)})
 
 
 def _has_forwards(platform: OpenStackSettings | ScalewaySettings, resources: StateIndex) -> bool:
@@ -46,9 +48,17 @@ def _is_in_certificates(address: str, state: DeployedState) -> bool:
     return any(address in (config.find("machine", "certSANs") or ()) for config in configs)
 
 
-def _with_deployed_addresses(node: Node, resources: StateIndex) -> Node:
-    """A node on a port that the stack has not created keeps its addresses, because no update changes that port."""
-    port = resources.existing("Port").get(node.name)
-    fixed_ips = port.input("fixedIps") if port else None
-    addresses = tuple(ip_address(fixed["ipAddress"]) for fixed in fixed_ips or () if fixed.get("ipAddress"))
-    return node.model_copy(update={"addresses": addresses}) if addresses else node
+def with_deployed_addresses(node: Node, state: DeployedState, public: Mapping[str, str]) -> Node:
+    """Return a deployed node with the addresses that it has. ``public`` is the result of `stored_public_addresses`."""
+    address = state.addresses[node.name]
+    primary, others = ip_address(address), node.addresses[1:]
+    # The built-in patch lists the node's addresses in their order. An imported config may lack it.
+    names = [parse_address(name) for name in state.nodes[node.name].configuration.find("machine", "certSANs") or ()]
+    if primary in names:
+        following = names[names.index(primary) + 1 :][:1]
+        others = tuple(other for other in following if other and other.version != primary.version)
+    changes: dict[str, object] = {"addresses": (primary, *others)}
+    if isinstance(node, BareMetalNode):
+        reached_at = public.get(address)
+        changes["public_address"] = ip_address(reached_at) if reached_at else None
+    return node.model_copy(update=changes)

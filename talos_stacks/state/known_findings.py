@@ -5,7 +5,7 @@ import json
 import re
 from base64 import b64encode
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import override
 
@@ -39,7 +39,8 @@ from talos_stacks.state import StateIndex, reveal
 from talos_stacks.state.blank_machines import blank_machines
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.deployed_conflicts import deployed_conflicts
-from talos_stacks.state.exposure import with_deployed_exposure
+from talos_stacks.state.exposure import with_deployed_addresses, with_deployed_exposure
+from talos_stacks.state.public_addresses import stored_public_addresses
 from talos_stacks.state.update_records import KNOWN_FINDINGS
 from talos_stacks.topology import Node, Topology
 from talos_stacks.topology.manifests import Manifests
@@ -178,7 +179,8 @@ class KnownFindings:
         findings = [finding for check in STACK_CHECKS if check.scope for finding in check.findings(configs)]
         for check in FINAL_CHECKS:
             if check.scope:
-                findings += (finding for config in configs for finding in check.findings(config))
+                targets = self._at_deployed_addresses if check.id == firewall.SECURITY_GROUPS else configs
+                findings += (finding for config in targets for finding in check.findings(config))
         findings += deployed_conflicts(self.plan, self.state)
         findings += filter(self._is_conflict_of_deployed_secret, self.plan.warned)
         recorded = self.resources.outputs(tokens.MACHINE_SECRETS).get(KNOWN_FINDINGS) or ()
@@ -199,7 +201,7 @@ class KnownFindings:
             return True
         if state.kubeconfig is None and state.is_import(topology):
             running = {node.name for node in topology.nodes} - set(blank_machines(topology, ()))
-        if SCOPES.get(finding.check) == "node":
+        if SCOPES.get(finding.check) == "node" and finding.location.nodes:
             return running.issuperset(finding.location.nodes)
         return bool(running)
 
@@ -225,6 +227,12 @@ class KnownFindings:
             for node in nodes
             if (config := applied[node.name]).text
         ]
+
+    @property
+    def _at_deployed_addresses(self) -> list[FinalConfig]:
+        """The deployed configs with the addresses of their nodes. Other checks need a node that is in the topology."""
+        public = stored_public_addresses(self.resources)
+        return [replace(it, node=with_deployed_addresses(it.node, self.state, public)) for it in self._configs]
 
     @property
     def _manifests(self) -> Manifests:

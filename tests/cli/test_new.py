@@ -86,7 +86,16 @@ def test_scaleway_stack_gets_port_forwards(answers: dict[str, str], mode: object
     cluster = yaml.safe_load((tmp_path / "mine/Pulumi.mine.yaml").read_text())["config"]["talos-stacks:cluster"]
     assert cluster["platform"]["talosApi"] == {"open": mode}
     firewall = {"talosApi": ["198.51.100.7/32"], "kubernetesApi": ["198.51.100.7/32"]}
-    assert cluster.get("firewall") == (firewall if mode else None)
+    assert cluster["firewall"] == firewall, "an answer that is given always counts"
+
+
+@pytest.mark.parametrize("platform", ["bare-metal", "proxmox"])
+def test_public_addresses_need_the_addresses_that_may_reach_them(platform: str, run: Run) -> None:
+    public = {"controlplanes": "5.9.0.111", "workers": "none", "network.vip": "5.9.0.5"}
+    code, _, err = run("new", "mine", *arguments(platform, **public))
+    assert code == 1 and "--set firewall.talosApi=…" in err
+    assert run("new", "mine", *arguments(platform, **public, **{"firewall.talosApi": "198.51.100.7"}))[0] == 0
+    assert run("check", "--project", "mine", "--without-secrets")[0] == 0
 
 
 def test_scaleway_port_forwards_need_the_addresses_that_may_use_them(run: Run) -> None:
@@ -237,7 +246,7 @@ def test_existing_stack_is_replaced_only_with_force(run: Run, tmp_path: Path) ->
 def test_unknown_key_is_rejected(answer: str, message: str, run: Run) -> None:
     code, _, err = run("new", "mine", "--platform", "proxmox", "--set", answer)
     assert code == 1
-    assert err.startswith(f"error: {message}") and "valid keys: controlplanes, name," in err
+    assert err.startswith(f"error: {message}") and "valid keys: controlplanes, firewall.talosApi, name," in err
     assert "platform.datastore" in err and "platform.authUrl" not in err
 
 

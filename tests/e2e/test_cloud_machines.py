@@ -90,6 +90,7 @@ def test_stack_file_with_machines_behind_nat_stops_at_swapped_addresses_and_then
     versions = lab.topology["versions"]
     lab.topology = {"name": "nat", "versions": versions, "platform": platform, "network": {"nodes": "10.42.0.0/24"}}
     lab.topology["nodes"] = nodes
+    lab.topology["waivers"] = [{"check": "open-security-groups", "reason": "nobody can reach a lab"}]
     lab.write()
     lab.start()
 

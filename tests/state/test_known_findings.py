@@ -11,6 +11,7 @@ from talos_stacks.machineconfig.kubernetes_secrets import secret_objects
 from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.known_findings import KnownFindings
+from talos_stacks.state.public_addresses import PUBLIC_ADDRESSES
 from talos_stacks.state.update_records import KNOWN_FINDINGS
 from talos_stacks.topology.port_forwards import forwarded_addresses
 from tests.components.changes.support import PARENT, deployed_resources
@@ -159,7 +160,10 @@ def known(desired, deployed=None, recorded=()):
         return {"urn": f"{PARENT}${kind}::{name}", "type": kind, "id": name, **properties}
 
     written = {key: json.dumps(item) for key, item in secret_objects(deployed.secret_manifests, {}).items()}
-    forwards = forwarded_addresses(deployed.topology)
+    routes = {
+        "ways": json.dumps(forwarded_addresses(deployed.topology)),
+        PUBLIC_ADDRESSES: json.dumps(deployed.topology.public_addresses),
+    }
     state = StateIndex(
         [
             *deployed_resources(deployed),
@@ -167,7 +171,7 @@ def known(desired, deployed=None, recorded=()):
                 resource(tokens.SCHEMATIC, one.id, inputs={"schematic": one.yaml})
                 for one in set(deployed.schematics.values())
             ),
-            resource("pulumi:providers:talos-lifecycle", "machines", inputs={"ways": json.dumps(forwards)}),
+            resource("pulumi:providers:talos-lifecycle", "machines", inputs=routes),
             resource(tokens.MANIFEST_SECRETS, "manifest-secrets", inputs={"secrets": written}),
             resource(tokens.MACHINE_SECRETS, "machine-secrets", outputs={KNOWN_FINDINGS: list(recorded)}),
         ]
@@ -298,3 +302,58 @@ def test_public_load_balancer_must_be_declared_public(plan):
     }
     assert rejected(plan({**keys, "firewall": FIREWALL})) == {"open-security-groups"}
     assert rejected(plan({**keys, "firewall": {**FIREWALL, "kubernetesApi": ["0.0.0.0/0"]}})) == set()
+
+
+def on_worker(kind="bare-metal", *, ipv6="", talos_platform="", **keys):
+    cluster = small_cluster(kind)
+    worker = cluster["nodes"][1]
+    worker |= {"interface": "eth0", **keys}
+    if ipv6:
+        cluster["network"] |= {"nodes": [cluster["network"]["nodes"], f"{ipv6}/64"]}
+        for number, node in enumerate(cluster["nodes"], 10):
+            node["address"] = [node["address"], f"{ipv6}{number}"]
+    if talos_platform:
+        cluster["platform"]["talosPlatform"] = talos_platform
+        cluster["network"].pop("gateway", None)
+    return {"kind": kind, **{key: cluster[key] for key in ("nodes", "network", "platform")}}
+
+
+UPLINK = {"otherLinks": {"eth1": {"addresses": ["5.9.0.7/24"]}}}
+PATCHED_LINK = "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth2\naddresses: [{address: 5.9.1.7/24}]\n"
+PUBLIC = on_worker(publicAddress="203.0.113.7")
+EXPOSURES = {
+    # The deployed stack, and the one with a further public address.
+    "publicAddress": ({}, PUBLIC),
+    "other link": ({}, on_worker(**UPLINK)),
+    "patch": (on_worker(), on_worker() | {"worker": PATCHED_LINK}),
+    "second one": (PUBLIC, on_worker(publicAddress="203.0.113.7", **UPLINK)),
+    "IPv6": (on_worker("proxmox", ipv6="fd00::"), on_worker("proxmox", ipv6="2a01:4f8::")),
+    "IPv6 of a cloud": (on_worker(talos_platform="hcloud"), on_worker(talos_platform="hcloud", ipv6="2a01:4f8::")),
+    "firewall removed": (PUBLIC | {"firewall": FIREWALL}, PUBLIC),
+}
+
+
+@pytest.mark.parametrize("case", EXPOSURES)
+def test_further_public_address_needs_a_firewall_or_a_waiver(plan, case):
+    before, keys = EXPOSURES[case]
+    exposed = plan(keys)
+    assert rejected(exposed) == rejected(exposed, deployed=plan(before)) == {"open-security-groups"}
+    assert rejected(exposed, deployed=exposed) == set()
+    assert rejected(plan(keys | {"firewall": FIREWALL})) == set()
+    assert (
+        rejected(plan(keys | {"waivers": [{"check": "open-security-groups", "reason": "the cloud has one"}]})) == set()
+    )
+
+
+def test_public_address_can_change_but_another_node_does_not_inherit_it(plan):
+    deployed = plan(PUBLIC)
+    assert rejected(plan(on_worker(publicAddress="203.0.113.8")), deployed) == set()
+    control_plane, worker = PUBLIC["nodes"]
+    grown = plan({"nodes": [control_plane | {"publicAddress": "203.0.113.8"}, worker]})
+    (error,), _ = split_findings(grown.warned, known(grown, deployed).has)
+    assert error.location.nodes == (control_plane["name"],)
+
+
+@pytest.mark.parametrize("address", ["100.64.0.7", "192.168.7.7", "fd7a::7"])
+def test_address_of_a_vpn_needs_no_firewall(plan, address):
+    assert rejected(plan(on_worker(publicAddress=address))) == set()

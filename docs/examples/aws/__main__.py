@@ -56,6 +56,7 @@ topology = {
     "endpoint": pulumi.Output.concat("https://", api.dns_name, ":6443"),
     "network": {"nodes": NODE_NETWORK},
     "nodes": nodes,
+    "waivers": [{"check": "open-security-groups", "reason": "the security group protects the public addresses"}],
 }
 for key, value in Cluster("main", ClusterArgs(topology)).outputs.items():
     pulumi.export(key, value)

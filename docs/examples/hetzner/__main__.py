@@ -13,6 +13,7 @@ settings = {
     "platform": {"kind": "bare-metal", "talosPlatform": "hcloud"},
     "network": {"nodes": NODE_NETWORK},
     "apiServer": {"loadBalancers": [API_ADDRESS]},
+    "waivers": [{"check": "open-security-groups", "reason": "Hetzner's firewall protects the public addresses"}],
 }
 images = BootImages("images", BootImagesArgs.from_topology(settings))
 pulumi.export("imageUrl", images.url())  # `pulumi preview` shows it. Make the snapshot from it.

@@ -95,7 +95,8 @@ class Check[S]:
     scope: Literal["node", "cluster"] | None = None
     """Makes the findings errors only if they are new: to their node, or to the cluster. Otherwise they are warnings.
 
-    The check also runs on the deployed configs, and its messages identify the findings."""
+    The check also runs on the deployed configs, and its messages identify the findings. One that names no node is
+    always about the cluster."""
 
     @property
     def summary(self) -> str:
@@ -197,7 +198,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("too-large", disks.check_system_disk_capacity, ignores_placeholders=True),
     Check("no-room", disks.check_ephemeral_limit, scope="node"),
     Check("mount", files.check_mounts, warning=True, ignores_placeholders=True),
-    Check(firewall.SECURITY_GROUPS, firewall.check_security_groups, scope="cluster"),
+    Check(firewall.SECURITY_GROUPS, firewall.check_public_access, scope="node"),
     Check(firewall.PORT_FORWARDS, firewall.check_port_forwards, scope="node"),
     Check("firewall-locks-out", firewall.check_required_ports),
     Check("firewall-drops-answers", firewall.check_dropped_replies),

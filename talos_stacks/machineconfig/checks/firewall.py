@@ -1,11 +1,14 @@
-"""Check who may reach a node: the ingress firewall must admit the cluster's traffic, and a cloud not everyone."""
+"""Check who may reach a node: the ingress firewall must admit the cluster's traffic, and not the whole Internet."""
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
+from ipaddress import IPv4Address, IPv6Address, IPv6Network
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT, TALOS_API_PORT
 from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import NOTHING, Finding, join_names
+from talos_stacks.machineconfig.addresses import parse_address
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import (
@@ -17,9 +20,11 @@ from talos_stacks.machineconfig.firewall import (
     network_span,
 )
 from talos_stacks.machineconfig.ingress import FLANNEL_PORT
+from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Topology
 from talos_stacks.topology.access import NODE_PORTS, port_range
+from talos_stacks.topology.addresses import is_private
 
 NODE_PORTS_CHECK = "firewall-node-ports"
 _EPHEMERAL_PORTS = range(32768, 61000)
@@ -36,6 +41,7 @@ _Clients = tuple[tuple[str, Span], ...]
 """Client networks, each with its display name."""
 SECURITY_GROUPS, PORT_FORWARDS = "open-security-groups", "open-port-forwards"
 _TALOS_API = ("firewall", "talosApi")
+_UNIQUE_LOCAL = IPv6Network("fc00::/7")
 _RISK = "can configure a new or reset node"
 
 
@@ -200,22 +206,51 @@ def _flannel_port(final: FinalConfig) -> int | None:
     return FLANNEL_PORT
 
 
-def check_security_groups(final: FinalConfig) -> Iterator[Finding]:
-    """Reject an OpenStack floating IP or existing network without a `firewall` that says who may connect."""
+def check_public_access(final: FinalConfig) -> Iterator[Finding]:
+    """Reject a node's public address, or an OpenStack floating IP or existing network, without a `firewall`."""
     platform, firewall = final.topology.platform, final.topology.firewall
-    # Each exposure has its own message, so that one which is deployed does not make another one known.
-    routes = [f"a route to platform.{key}" for key in platform.exposing_keys]
-    if any(address.is_global for address in final.node.addresses):
-        routes.append("a route to a node's public address")
-    for route in routes if firewall is None and platform.has_security_groups else ():
-        message = f"{_missing_sources(final)}, so the security groups admit everyone, and anyone with {route} {_RISK}"
-        hint = "set it and firewall.kubernetesApi to the networks that you and your pipelines connect from"
-        yield Finding.at(_TALOS_API, NOTHING, message, hint)
+    # Security groups follow only the stack file. Without them, rules in patches do all that `firewall` would do.
+    if firewall is None and (platform.has_security_groups or not RuleSet.of(final.configuration).blocks):
+        # Each exposure has its own message, so that one which is deployed does not make another one known.
+        for key in platform.exposing_keys:
+            yield _open_route(final, f"platform.{key}")
+        for name in _name_public_addresses(final):
+            finding = _open_route(final, name)
+            yield replace(finding, location=replace(finding.location, nodes=(final.node.name,)))
     is_public = firewall is not None and any(network.prefixlen == 0 for network in firewall.kubernetes_api)
     if platform.public_load_balancer and not is_public:
         message = "is on a load balancer, which admits everyone to the Kubernetes API, whatever the firewall says"
         hint = "add 0.0.0.0/0 to firewall.kubernetesApi if you want that, or use network.vip instead of a load balancer"
         yield Finding.at(("platform", "floatingAddress"), platform.public_load_balancer, message, hint)
+
+
+def _open_route(final: FinalConfig, target: str) -> Finding:
+    hint = "set it and firewall.kubernetesApi to the networks that you and your pipelines connect from"
+    effect = "the security groups admit everyone"
+    if not final.topology.platform.has_security_groups:
+        effect = "every port is open"
+        hint += "; if a firewall of your provider or router protects the machines, waive this check"
+    message = f"{_missing_sources(final)}, so {effect}, and anyone with a route to {target} {_RISK}"
+    return Finding.at(_TALOS_API, NOTHING, message, hint)
+
+
+def _name_public_addresses(final: FinalConfig) -> Iterator[str]:
+    """Count a node's public addresses instead of quoting them. A machine's successor may well get another one."""
+    node = final.node
+    links = [link for link in link_settings(final.configuration) if not link.is_ignored]
+    static = (address.ip for link in links for address in link.addresses)
+    vips = filter(None, (parse_address(link.vip) for link in links))
+    public = {address for address in (*node.addresses, *static, *vips) if address.is_global}
+    if node.has_public_address and not _is_internal(node.reached_at):
+        public.add(node.reached_at)
+    for version, count in sorted(Counter(address.version for address in public).items()):
+        yield f"the node's public IPv{version} address"
+        yield from (f"the node's public IPv{version} address number {number}" for number in range(2, count + 1))
+
+
+def _is_internal(address: IPv4Address | IPv6Address) -> bool:
+    """Return whether a `publicAddress` is one of a VPN or another private network. An Output's substitute is not."""
+    return is_private(address) or address in _UNIQUE_LOCAL or address.is_loopback
 
 
 def check_port_forwards(final: FinalConfig) -> Iterator[Finding]:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from talos_stacks.findings import Finding
+from talos_stacks.machineconfig.checks.firewall import SECURITY_GROUPS
 from talos_stacks.machineconfig.checks.waivers import REMOVED_BY_IMPORT, waiver_path
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
@@ -15,8 +16,8 @@ _UNWAIVABLE = frozenset(
     )
 )
 """Checks that cannot be waived, because no node could run with a config that fails them."""
-_IMAGE_CHECKS = ("missing-extension", "tpm-key")
-"""Checks that depend on a node's image. Their waivers name the node, because another node's image may change."""
+_PER_NODE_CHECKS = ("missing-extension", "tpm-key", SECURITY_GROUPS)
+"""Checks whose waivers name the node, because another node may get another image, or a new public address."""
 _REASON = "the cluster was configured this way before the import"
 
 
@@ -36,7 +37,9 @@ def waivers_for(finding: Finding, machines: Sequence[Machine], known: KnownSecre
     roles = {machine.is_control_plane for machine in machines if machine.name in nodes}
     is_whole_role = all(machine.name in nodes for machine in machines if machine.is_control_plane in roles)
     is_shared = is_whole_role and not finding.location.file.startswith("patches/node/")
-    scopes = [{}] if not nodes or (is_shared and finding.check not in _IMAGE_CHECKS) else [{"node": n} for n in nodes]
+    scopes = (
+        [{}] if not nodes or (is_shared and finding.check not in _PER_NODE_CHECKS) else [{"node": n} for n in nodes]
+    )
     value = {} if known.names_in(finding.value) else {"value": finding.value}
     for scope in scopes:
         yield {"check": finding.check, **scope, "path": waiver_path(finding), **value, "reason": _REASON}
@@ -55,6 +58,6 @@ def merge_waivers(waivers: Sequence[dict[str, Any]], machines: Sequence[Machine]
     for waiver in waivers:
         wide = {key: value for key, value in waiver.items() if key != "node"}
         is_general = len(machines) > 1 and all({**wide, "node": machine.name} in waivers for machine in machines)
-        chosen = wide if is_general and waiver["check"] not in _IMAGE_CHECKS else waiver
+        chosen = wide if is_general and waiver["check"] not in _PER_NODE_CHECKS else waiver
         merged += [] if chosen in merged else [chosen]
     return merged

@@ -12,6 +12,12 @@ from tests.migration.talos.clusters import MACHINES, ExampleCluster, OlderCluste
 from tests.migration.talos.imported import write_import
 
 pytestmark = pytest.mark.slow
+EXPOSED = {("open-security-groups", name) for name in MACHINES}
+"""Each node has its own waiver, so that the public address of a later node needs a firewall."""
+
+
+def waived(topology):
+    return {(waiver.check, waiver.node) for waiver in topology.waivers}
 
 
 @pytest.mark.parametrize("platform", ["hcloud", "aws", "vmware", "metal"])
@@ -50,7 +56,8 @@ def test_dual_stack_cluster_is_imported_with_both_addresses(tmp_path, prefix, is
     plan = write_import(import_cluster(machines, "prod", tmp_path / "patches"), texts, tmp_path).plan()
     assert [*map(str, plan.topology.node("worker-1").addresses)] == ["10.1.0.21", f"{prefix}21"]
     assert [*map(str, plan.topology.network.nodes)] == ["10.1.0.0/24", *networks]
-    assert not any("have only IPv4" in warning for warning in plan.warnings) and plan.topology.waivers == ()
+    assert not any("have only IPv4" in warning for warning in plan.warnings)
+    assert waived(plan.topology) == (EXPOSED if prefix.startswith("2") else set())
 
 
 KUBELET_IN_PRIVATE_NETWORK = "machine: {kubelet: {nodeIP: {validSubnets: [10.1.0.0/24]}}}"
@@ -62,4 +69,4 @@ def test_node_that_is_reached_at_a_public_address_keeps_its_private_one(tmp_path
     machines = [Machine(name, parse_configuration(texts[name]), "", public[name], label=name) for name in texts]
     topology = write_import(import_cluster(machines, "prod", tmp_path / "patches"), texts, tmp_path).plan().topology
     assert topology.public_addresses == {address: str(public[name]) for name, (address, _) in MACHINES.items()}
-    assert [*map(str, topology.network.nodes)] == ["10.1.0.0/24"] and topology.waivers == ()
+    assert [*map(str, topology.network.nodes)] == ["10.1.0.0/24"] and waived(topology) == EXPOSED

@@ -259,8 +259,9 @@ def questions(answers: Answers) -> tuple[Question, ...]:
         return (*usual, *_OPENSTACK_ACCESS.get(answers.get(RUNS_FROM) or _default_position(answers), ()))
     if answers.get(_NAMESERVERS.key):
         usual += (_NAMESERVERS,)
-    if answers.get("platform.kind") == "scaleway" and _has_port_forwards(answers):
-        return (*usual, _OPERATORS)
+    has_forwards = answers.get("platform.kind") == "scaleway" and _has_port_forwards(answers)
+    if has_forwards or _has_public_nodes(answers) or answers.get(_OPERATORS.key):
+        usual += (_OPERATORS,)
     if FOUND not in answers:
         return usual
     is_found = partial(_validate_discovered, split_words(answers[FOUND]))
@@ -271,10 +272,15 @@ def questions(answers: Answers) -> tuple[Question, ...]:
     return tuple(replace(it, **changes.get(it.key, {})) for it in usual if it.key not in DISCOVERED_KEYS)
 
 
+def _has_public_nodes(answers: Answers) -> bool:
+    words = (word for key in ("controlplanes", "workers") for word in split_words(answers.get(key) or ""))
+    return any(IPv4Address(word).is_global for word in words if not _validate_addresses(word))
+
+
 def all_keys(platform: str = "") -> set[str]:
     """Return the keys that --set takes on a platform, or on any platform if it is not known."""
-    further = {"openstack": tuple(chain(*_OPENSTACK_ACCESS.values())), "scaleway": (_OPERATORS,)}
-    keys = {question.key for question in (_PLATFORM, _NAMESERVERS, *_COMMON)}
+    further = {"openstack": tuple(chain(*_OPENSTACK_ACCESS.values()))}
+    keys = {question.key for question in (_PLATFORM, _NAMESERVERS, _OPERATORS, *_COMMON)}
     for kind in [platform] if platform in _BY_PLATFORM else _BY_PLATFORM:
         keys.update(question.key for question in (*_BY_PLATFORM[kind], *further.get(kind, ())))
     return keys

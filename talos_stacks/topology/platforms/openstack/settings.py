@@ -225,8 +225,12 @@ class OpenStackSettings(Platform):
     @property
     @override
     def exposing_keys(self) -> tuple[str, ...]:
-        """The keys of the floating IPs and of an existing network. The stack's own router lets no connection in."""
-        values = {"network": self.network, "floatingAddress": self.floating_address, "gateway": self.gateway}
+        """The keys of the floating IPs, and of an existing network if the stack opens its ports to that network.
+
+        The stack's own router lets no connection in.
+        """
+        network = self.network if self.has_security_groups else None
+        values = {"network": network, "floatingAddress": self.floating_address, "gateway": self.gateway}
         return tuple(key for key, value in values.items() if value)
 
     @property
