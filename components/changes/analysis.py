@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from talos_stacks.clients.talos.machine_config import declared, dropped_objects, named_objects
 from talos_stacks.findings import NOTHING, Finding, join_names
 from talos_stacks.machineconfig.checks import CHECKS
-from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, check_waivers, is_waived
+from talos_stacks.machineconfig.checks.waivers import CHANGE_CHECKS, UNLISTED_NODES, check_waivers, is_waived
 from talos_stacks.machineconfig.kubernetes_secrets import secret_key, secret_objects
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.update_records import ChangeRecord
@@ -101,7 +101,9 @@ def check_leftover_waivers(change: StackChange) -> Iterator[Finding]:
     """Warn about a waiver for a change that this update does not make, because it would hide a later one."""
     if any(waiver.check in CHANGE_CHECKS for waiver in change.topology.waivers):
         findings = (finding for rule in _WAIVABLE for finding in rule(change))
-        yield from check_waivers(change.topology, findings, CHECKS, completed=CHANGE_CHECKS)
+        # The Nodes are read after these rules, and only for a rotation.
+        completed = CHANGE_CHECKS.keys() - ({UNLISTED_NODES} if change.pending.rotations else set())
+        yield from check_waivers(change.topology, findings, CHECKS, completed=completed)
 
 
 ERRORS: tuple[ChangeRule[Finding], ...] = (

@@ -244,8 +244,8 @@ def _name_public_addresses(final: FinalConfig) -> Iterator[str]:
     if node.has_public_address and not _is_internal(node.reached_at):
         public.add(node.reached_at)
     for version, count in sorted(Counter(address.version for address in public).items()):
-        yield f"the node's public IPv{version} address"
-        yield from (f"the node's public IPv{version} address number {number}" for number in range(2, count + 1))
+        yield f"a node's public IPv{version} address"
+        yield from (f"a node's public IPv{version} address number {number}" for number in range(2, count + 1))
 
 
 def _is_internal(address: IPv4Address | IPv6Address) -> bool:

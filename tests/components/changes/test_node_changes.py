@@ -201,3 +201,12 @@ def test_unfinished_import_retires_only_the_nodes_that_it_has_configured(between
     change = between(Small(old), Small(w1=RETIRE), **state)
     assert_reports(warnings(change), warning)
     assert_reports(describe_removals(change), note)
+
+
+def test_waiver_for_unlisted_nodes_is_a_leftover_only_without_a_rotation():
+    def rotate(cluster):
+        cluster["secrets"] = {"generate": True, "rotations": {"talos": 1}}
+
+    assert warnings(change_of(combined(rotate, waive("unlisted-nodes")))) == []
+    (leftover,) = warnings(change_of(waive("unlisted-nodes")))
+    assert leftover.endswith("unlisted-nodes matches no finding; remove the waiver")

@@ -49,7 +49,7 @@ CASES = {
     "floating IP": (openstack(), openstack(**FLOATING), "a route to platform.floatingAddress"),
     "gateway": (openstack(), openstack(**GATEWAY), "a route to platform.gateway"),
     "second kind": (openstack(**GATEWAY), openstack(**GATEWAY, **FLOATING), "a route to platform.floatingAddress"),
-    "IPv6": (openstack(), with_ipv6(openstack()), "the node's public IPv6 address"),
+    "IPv6": (openstack(), with_ipv6(openstack()), "a node's public IPv6 address"),
     "load balancer": (balanced(), balanced(**FLOATING), "is on a load balancer"),
     "forwards during updates": (scaleway(), scaleway(talosApi={"open": "during-up"}), "through the port forwards"),
     "permanent forwards": (scaleway(), scaleway(talosApi={"open": True}), "through the port forwards"),
