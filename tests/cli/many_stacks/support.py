@@ -16,7 +16,7 @@ def write_stacks(project: Path, **after: list[Any]) -> None:
     (project / "shared").mkdir(exist_ok=True)
     (project / "shared/base.yaml").write_text(yaml.safe_dump(base | {"allowSchedulingOnControlPlanes": True}))
     for number, (name, earlier) in enumerate(after.items(), 31):
-        nodes = [node | {"name": f"{name}-1", "address": f"127.0.10.{number}"}]
-        cluster = {"extends": "shared/base.yaml", "name": name, "rollout": {"after": earlier}, "nodes": nodes}
+        nodes = [node | {"name": f"{name.lower()}-1", "address": f"127.0.10.{number}"}]
+        cluster = {"extends": "shared/base.yaml", "name": name.lower(), "rollout": {"after": earlier}, "nodes": nodes}
         text = yaml.safe_dump({"config": {"talos-stacks:cluster": cluster}}, sort_keys=False)
         (project / f"Pulumi.{name}.yaml").write_text(text)

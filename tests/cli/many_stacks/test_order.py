@@ -30,6 +30,8 @@ def test_stacks_follow_their_predecessors_and_inherit_their_soaks(run, checkout)
         ({"prod": [], "staging": []}, ["staging", "prod"], "prod follows staging because of their names"),
         ({"main": [], "test2": []}, ["test2", "main"], "because of their names"),
         ({"eu-live": [], "office": []}, ["office", "eu-live"], "because of their names"),
+        ({"prodEU": [], "stagingEU": [], "EUMain": []}, ["stagingEU", "EUMain", "prodEU"], "their names"),
+        ({"euPROD": [], "GitLab-prod": [], "usstaging": []}, ["usstaging", "GitLab-prod, euPROD"], "their names"),
         ({"prod": [], "prod-canary": [], "z-pre-prod": []}, ["prod-canary, z-pre-prod", "prod"], "their names"),
         ({"east": [], "west": []}, ["east, west"], "west follows east only by the alphabet"),
         ({"prod": [], "staging": ["prod"]}, ["prod", "staging"], "staging follows prod, as rollout.after says"),
