@@ -19,6 +19,7 @@ lazy from talos_stacks.machineconfig.model import project_path
 
 MANIFESTS = "manifests"
 _TOP_FOLDERS = ("all", "controlplane", "worker", "role", "zone", "platform", "stack", "node", MANIFESTS)
+_LAYER_PARENTS = (".", "role", "platform", "zone", "stack", "node")
 ANY_ROLE_FOLDERS = ("all", "zone", "platform", "stack")
 """The layers that reach a worker, if not today then as soon as there is one."""
 _LAYERS = "all/, controlplane/, worker/, role/<role>/, zone/<zone>/, platform/<kind>/, stack/<stack>/ or node/<name>/"
@@ -89,19 +90,32 @@ def check_folder(root: Path, folder: str) -> Iterator[Finding]:
 
 def check_root(root: Path) -> Iterator[Finding]:
     """Report folders that are not a layer, and files outside of the layers."""
-    fixed_names = {"": _TOP_FOLDERS, "platform": tuple(PLATFORMS)}
-    for folder in ("", "role", "platform", "zone", "stack", "node"):
-        known = fixed_names.get(folder)
+    for folder in _LAYER_PARENTS:
         for path in _entries(root / folder):
-            location = _location(root, path)
-            if error := _access_error(root, path):
-                yield Finding(location, *error)
-            elif path.is_file() and path.suffix != ".md" and path != root / VERSION_GUARD:
-                yield Finding(
-                    location, "this file applies to no node", _schematic_hint(path) or f"move it to {_LAYERS}"
-                )
-            elif path.is_dir() and known is not None and path.name not in known:
-                yield Finding(location, f"unknown folder {path.name}", _rename_hint(path.name, known))
+            if error := _access_error(root, path) or _layout_error(path.relative_to(root), is_folder=path.is_dir()):
+                yield Finding(_location(root, path), *error)
+
+
+def check_unwritten_file(source: str) -> Iterator[Finding]:
+    """Report what ``check_root`` would, if there were a file at this path below patches/."""
+    file = Path(source)
+    for path in (*reversed(file.parents[:-1]), file):
+        if path.parent.as_posix() not in _LAYER_PARENTS or _IGNORED.fullmatch(path.name):
+            return
+        if error := _layout_error(path, is_folder=path != file):
+            yield Finding(Location(project_path(path.as_posix())), *error)
+
+
+def _layout_error(source: Path, *, is_folder: bool) -> tuple[str, str] | None:
+    """Return the message and hint for a misplaced entry of a folder that holds layers, or None."""
+    if not is_folder:
+        if source.suffix == ".md" or source == Path(VERSION_GUARD):
+            return None
+        return "this file applies to no node", _schematic_hint(source) or f"move it to {_LAYERS}"
+    known = {".": _TOP_FOLDERS, "platform": tuple(PLATFORMS)}.get(source.parent.as_posix())
+    if known is None or source.name in known:
+        return None
+    return f"unknown folder {source.name}", _rename_hint(source.name, known)
 
 
 def check_source(source: str) -> tuple[str, str] | None:

@@ -1,4 +1,4 @@
-"""How a request's shared files are judged if Git's tree and the checkout differ. test_take.py uses real commits."""
+"""How a request's paths and shared files are judged. test_take.py uses real commits."""
 
 import json
 
@@ -85,3 +85,57 @@ def test_cluster_beside_a_foundation_is_rendered(project):
     config = {"talos-stacks:foundation": {"name": "base"}, "talos-stacks:cluster": small_cluster("bare-metal")}
     (project / FILE).write_text(json.dumps({"config": config}))
     assert [plan.topology.name for plan in render_stacks(project)["prod"]] == ["small"]
+
+
+def rejected(project, target, request):
+    with pytest.raises(FindingsError) as error:
+        accepted_changes(project, target, request)
+    return [f"{finding.location.file}: {finding.message}" for finding in error.value.findings]
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        "patches/__init__.py",
+        "patches/all/__init__.PY",
+        "patches/manifests/a.cpython-315-x86_64-linux-gnu.so",
+        "patches/__pycache__/a.yaml",
+        "patches/.hidden/a.pyc",
+        "patches/manifests/a.pth",
+        "patches/manifests/a.dist-info/entry_points.txt",
+    ],
+)
+def test_python_file_is_neither_added_nor_changed_nor_removed(project, name):
+    existing = TARGET | {name: b"ours"}
+    for target, request in ((TARGET, existing), (existing, TARGET | {name: b"theirs"}), (existing, TARGET)):
+        assert rejected(project, target, request) == [
+            f"{name}: may be Python code, which needs review before a preview"
+        ]
+    assert accepted_changes(project, existing, existing) == {}
+
+
+def test_file_that_a_module_links_to_is_code(project):
+    (project / "settings.py").symlink_to("patches/manifests/a.txt")
+    target = TARGET | {"settings.py": Link("patches/manifests/a.txt")}
+    assert "may be Python code" in rejected(project, target, target | {"patches/manifests/a.txt": b""})[0]
+
+
+@pytest.mark.parametrize(
+    ("name", "message"), [("brotli/a.yaml", "brotli: a new folder"), ("a.py/a.yaml", "Python code")]
+)
+def test_shared_file_starts_no_package(project, name, message):
+    (finding,) = rejected(project, TARGET, TARGET | {FILE: extending(name), name: BASE})
+    assert message in finding
+
+
+def test_files_outside_the_layers_are_rejected(project):
+    valid = ["README.md", ".gitkeep", "manifests/key.pem", "node/a/70-a.yaml", "platform/proxmox/70-a.yaml"]
+    request = TARGET | {f"patches/{name}": b"" for name in valid}
+    assert len(accepted_changes(project, TARGET, request)) == len(valid)
+    request |= {f"patches/{name}": b"" for name in ("a.yaml", "lib/a", "lib/b", "node/a.yaml", "platform/aws/a.yaml")}
+    assert rejected(project, TARGET, request) == [
+        "patches/a.yaml: this file applies to no node",
+        "patches/lib: unknown folder lib",
+        "patches/node/a.yaml: this file applies to no node",
+        "patches/platform/aws: unknown folder aws",
+    ]

@@ -20,9 +20,10 @@ this in a fresh checkout of the target branch, before a preview with credentials
 The command needs Git 2.38. The files that a stack extends are taken too, and each stack is judged by its merged
 settings.
 
-The checkout stays as it is if the request changes something that needs review first, such as a secret
-or the platform's URL, or if one of its patches reads the platform's credential. A changed stack file
-is rewritten without comments and aliases, so that Pulumi reads exactly the values that were checked.
+The checkout stays as it is if the request changes something that needs review first, such as a secret,
+the platform's URL or a file that Python could import, or if one of its patches reads the platform's
+credential. A changed stack file is rewritten without comments and aliases, so that Pulumi reads exactly
+the values that were checked.
 See docs/how-to/ci.md#what-a-pull-request-can-access."""
 _EPILOG = """examples:
   talos-stacks take origin/upgrade --yes

@@ -2,14 +2,16 @@
 
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path, PurePosixPath
 
 from talos_stacks.engine.pull_request.inputs import Inputs, Link, TreeInputs, is_always_taken, request_inputs, written
+from talos_stacks.engine.pull_request.python_files import find_linked_code, find_new_package, is_python_path
 from talos_stacks.engine.stack import project_name
 from talos_stacks.findings import Finding, FindingsError, Location, show
 from talos_stacks.machineconfig import Plan
+from talos_stacks.machineconfig.layers import check_unwritten_file
 from talos_stacks.machineconfig.plan import unchecked_plan
 from talos_stacks.migration.restricted_secrets import program_credentials, restricted_uses
 from talos_stacks.project.revisions import is_inside
@@ -38,7 +40,7 @@ def take_request(project: Path, source: str) -> None:
     target, request = TreeInputs(project, "HEAD"), request_inputs(project, source)
     changes = accepted_changes(project, target, request)
     trusted = render_stacks(project)
-    with written(project, filter(is_always_taken, set(target) - set(request)), changes):
+    with written(project, _removed_files(target, request), changes):
         if findings := check_secret_uses(trusted, render_stacks(project), changes):
             raise FindingsError(findings)
 
@@ -62,9 +64,31 @@ def accepted_changes(project: Path, target: Inputs, request: Inputs) -> dict[str
         except FindingsError as error:
             findings += error.findings
     findings += review.check_new_files()
+    changes |= review.changed_files()
+    findings += _check_only_data(project, target, changes, removed=_removed_files(target, request))
     if findings:
-        raise FindingsError(findings)
-    return changes | review.changed_files()
+        raise FindingsError(list(dict.fromkeys(findings)))
+    return changes
+
+
+def _removed_files(target: Inputs, request: Inputs) -> list[str]:
+    return sorted(filter(is_always_taken, set(target) - set(request)))
+
+
+def _check_only_data(
+    project: Path, target: Inputs, changes: Collection[str], *, removed: Collection[str]
+) -> Iterator[Finding]:
+    """Report the files that could be code for the program, and those in patches/ that are in no layer."""
+    linked = set(find_linked_code(project, target, changes))
+    for name in (*changes, *filter(is_python_path, removed)):
+        folder, _, source = name.partition("/")
+        if is_python_path(name) or name in linked:
+            yield Finding(Location(show(name)), "may be Python code, which needs review before a preview", REVIEW_HINT)
+        elif package := find_new_package(project, name):
+            message = "a new folder that Python could import needs review before a preview"
+            yield Finding(Location(show(package)), message, f"put the file into shared/, or {REVIEW_HINT}")
+        elif folder == "patches" and source:
+            yield from check_unwritten_file(source)
 
 
 def _check_path(project: Path, name: str, request: Inputs) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import override
 
 from talos_stacks.core.errors import CliError
+from talos_stacks.engine.pull_request.python_files import is_python_path
 from talos_stacks.project import revisions
 from talos_stacks.project.shared_files import SUFFIXES
 
@@ -27,7 +28,7 @@ class Link:
 
 
 Inputs = Mapping[str, bytes | Link]
-"""The stack files, the patches and the other YAML files, which a stack may extend, by their path in the project."""
+"""The stack files, the patches, the other YAML files, which a stack may extend, and the Python files, by their path."""
 
 
 def is_always_taken(name: str) -> bool:
@@ -36,7 +37,7 @@ def is_always_taken(name: str) -> bool:
 
 
 def _is_input(name: str) -> bool:
-    return is_always_taken(name) or name.endswith(SUFFIXES)
+    return is_always_taken(name) or name.endswith(SUFFIXES) or is_python_path(name)
 
 
 class TreeInputs(Mapping[str, bytes | Link]):
