@@ -892,6 +892,7 @@ Security:
   - text: The credential of `talos-stacks talosctl` and `kubectl` does not outlive the command.
     every_run:
       - cli/test_wrappers.py::test_credential_is_gone_after_sigkill_of_the_whole_group
+      - cli/test_wrappers.py::test_commands_that_would_use_another_config_or_store_a_secret_are_rejected
   - text: A pull request previews only allowlisted keys.
     every_run:
       - topology/test_review.py::test_only_the_pinned_keys_need_no_review
@@ -903,6 +904,7 @@ Security:
       - pipelines/test_take.py::test_only_stack_files_and_patches_are_taken
   - text: Its code never runs with secrets.
     every_run:
+      - pipelines/test_shared_review.py::test_python_file_is_neither_added_nor_changed_nor_removed
       - pipelines/test_files.py::test_github_preview_runs_mains_code_and_never_for_a_fork
       - pipelines/test_files.py::test_gitlab_jobs_with_secrets_use_no_untrusted_output
       - pipelines/test_request_code.py::test_gitlab_preview_runs_only_the_code_of_the_default_branch

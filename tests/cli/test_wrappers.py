@@ -148,15 +148,31 @@ def test_program_keeps_its_output_and_exit_code_and_gets_no_passphrase_or_proxy(
     ("line", "message"),
     [
         (f"talosctl -n {CP1} kubeconfig", "`talos-stacks kubeconfig`"),
+        ("talosctl --context mine kubeconfig", "`talos-stacks kubeconfig`"),
+        ("talosctl -c one --force-context-name --help kubeconfig", "`talos-stacks kubeconfig`"),
+        (f"talosctl etcd -n {CP1} snapshot -- -h", "`talos-stacks etcd snapshot`"),
+        ("talosctl --context=mine cp //var/lib/kubelet/../etcd/member db", "`talos-stacks etcd snapshot`"),
+        ("talosctl copy /var all", "`talos-stacks etcd snapshot`"),
+        ("talosctl cp system/secrets/etcd keys", "the node's keys"),
+        ("talosctl config new admin", "`talos-stacks access"),
+        ("talosctl rotate-ca --dry-run=false", "`talos-stacks rotate-ca talos`"),
+        ("talosctl support", "`talos-stacks support`"),
         ("talosctl config merge other", "would have no effect"),
         ("talosctl --talosconfig=other version", "--talosconfig would replace"),
         ("kubectl get nodes --kubeconfig other", "--kubeconfig would replace"),
         ("kubectl --stack --all-namespaces get pods", "requires an argument"),
     ],
 )
-def test_commands_that_would_use_or_change_another_config_are_rejected(line, message, tools, run):
+def test_commands_that_would_use_another_config_or_store_a_secret_are_rejected(line, message, tools, run):
     code, _, err = run(*line.split())
     assert code == 1 and message in err and not (tools.folder / "arguments").exists()
+
+
+@pytest.mark.parametrize(
+    "line", ["etcd snapshot --help", "cp /var/lib/etcd -", "cp /var/lib/etcd-app support", "logs kubeconfig"]
+)
+def test_talosctl_runs_what_leaves_no_secret_in_a_file(line, tools, run):
+    assert run("talosctl", *line.split())[0] == 0 and tools.arguments() == line.split()
 
 
 def test_deployed_addresses_and_versions_count_and_not_those_of_a_pending_change(tools, run):

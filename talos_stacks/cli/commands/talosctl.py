@@ -14,8 +14,8 @@ health gate protects what you change with it. For talosctl's own help, run `talo
 The certificate is valid for an hour, is logged like those of `access`, and is stored nowhere. Your own talosconfig is
 neither read nor changed. The endpoints are the control plane nodes, and there are no default nodes.
 
-All arguments but --stack and --project go to talosctl. `talosctl kubeconfig` and the commands that edit a talosconfig
-are rejected."""
+All arguments but --stack and --project go to talosctl. Its commands that would leave a credential or etcd's data in a
+file are rejected, and so are those that edit a talosconfig. The error names the command to use instead."""
 _EPILOG = """examples:
   talos-stacks talosctl --stack prod -n prod-worker-01 logs kubelet
   talos-stacks talosctl --stack prod -n prod-worker-01,prod-worker-02 services

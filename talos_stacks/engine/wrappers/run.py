@@ -18,7 +18,8 @@ from talos_stacks.core.transient_file import transient_file
 from talos_stacks.engine.cluster.context import accepted_credentials, read_stack, require_own_nodes
 from talos_stacks.engine.launcher import forwarding, shell_code
 from talos_stacks.engine.stack_file import StackFile
-from talos_stacks.engine.wrappers.talosctl_arguments import NodeAddresses, reject_config_changes, with_addresses
+from talos_stacks.engine.wrappers.talosctl_arguments import NodeAddresses, with_addresses
+from talos_stacks.engine.wrappers.talosctl_files import reject_unprotected_files
 lazy from talos_stacks.clients.talos import address_map
 lazy from talos_stacks.engine import audit
 lazy from talos_stacks.engine.cluster import running_configs
@@ -38,7 +39,7 @@ _TALOS_ROLE, _KUBERNETES_GROUP = "os:admin", "system:masters"
 def run_talosctl(stack: StackFile, words: Sequence[str]) -> int:
     """Return talosctl's exit code. Raises CliError."""
     _reject_other_credentials("--talosconfig", words)
-    reject_config_changes(words)
+    reject_unprotected_files(words)
     topology, deployed = _read(stack)
     nodes = _node_addresses(topology, deployed)
     arguments = with_addresses(words, nodes)

@@ -15,7 +15,7 @@ _SHORT = re.compile(r"(?P<flag>-(?P<switches>[HUafiklprtuvwxy]*)[ne])(?:=?(?P<va
 _INSECURE = re.compile(r"--insecure(?:=true)?|-i[ne]?")
 _WITHOUT_INSECURE = ("upgrade", "pcap")
 """The commands whose -i is an image or an interface."""
-_READS_CONFIG = ("info", "contexts", "new")
+HELP_FLAGS = frozenset(("-h", "--help"))
 
 
 @dataclass(frozen=True)
@@ -73,37 +73,31 @@ def with_addresses(words: Sequence[str], nodes: NodeAddresses) -> list[str]:
     return result
 
 
-def reject_config_changes(words: Sequence[str]) -> None:
-    """Raise CliError for a command that would write to the user's kubeconfig, or to the transient talosconfig."""
-    if {"-h", "--help"}.intersection(words):
-        return
-    match _operands(words):
-        case ["kubeconfig", *_]:
-            raise CliError(
-                "talosctl kubeconfig would store a credential; run `talos-stacks kubectl` instead, or add the cluster"
-                " to your kubeconfig with `talos-stacks kubeconfig`"
-            )
-        case ["config", action, *_] if action not in _READS_CONFIG:
-            raise CliError(
-                f"talosctl config {action} would have no effect, because the talosconfig ends with this command;"
-                " for one that lasts, run `talos-stacks access --role os:admin --out talosconfig`"
-            )
+def split_arguments(words: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return the operands, which start with talosctl's command, and the flags without their separate values.
 
-
-def _operands(words: Sequence[str]) -> list[str]:
-    """Return the words that are no flag and no node. The first one is talosctl's command."""
-    operands = []
-    for previous, word in zip(["", *words], words, strict=False):
-        flag = _LONG.fullmatch(previous) or _SHORT.fullmatch(previous)
-        if not word.startswith("-") and not (flag and flag["value"] is None):
+    talosctl looks for its command before it knows that command's flags, so it assumes that each flag has a value.
+    """
+    operands: list[str] = []
+    flags: list[str] = []
+    remaining = iter(words)
+    for word in remaining:
+        if word == "--":
+            operands += remaining
+        elif word.startswith("-") and word != "-":
+            flags.append(word)
+            if word not in HELP_FLAGS and "=" not in word and (word.startswith("--") or len(word) == 2):
+                next(remaining, None)
+        elif word:
             operands.append(word)
-    return operands
+    return operands, flags
 
 
 def _is_insecure(words: Sequence[str]) -> bool:
     """In maintenance mode, talosctl connects to the nodes themselves, and ignores the endpoints."""
     flags = [word for word in words if _INSECURE.fullmatch(word)]
-    if any(command in _WITHOUT_INSECURE for command in _operands(words)[:1]):
+    operands, _ = split_arguments(words)
+    if operands and operands[0] in _WITHOUT_INSECURE:
         return any(flag.startswith("--") for flag in flags)
     return bool(flags)
 
