@@ -4,6 +4,7 @@
 """
 
 import json
+import linecache
 import os
 import runpy
 import socket
@@ -18,6 +19,7 @@ import pulumi
 from pulumi.runtime import MockCallArgs, MockResourceArgs, Mocks
 from pulumi.runtime.config import CONFIG
 
+from talos_stacks.core.secrets.public import has_random_word, is_clearly_public, is_public_name
 from talos_stacks.engine.declaration import FAILURE_HINT, Declaration, Problem
 from talos_stacks.engine.stack_file import IN_PROGRAM
 from talos_stacks.project import PROJECT
@@ -31,6 +33,7 @@ from .inputs.topology import is_in_stack_file, read_given
 from .testing import run_with_mocks
 
 _ADDRESSES = ("address", "publicAddress")
+_NO_NETWORK = "this command gives the program no network"
 _LAB_PACKAGE = "lab:"
 """Starts the types of the lab's provider, which creates simulated machines."""
 
@@ -63,10 +66,11 @@ class _Run(Mocks):
     def fail(self, error: BaseException) -> NoReturn:
         """Report an exception at the last line of the project's own code that it has passed."""
         frames = [(Path(frame.filename), frame.lineno) for frame in traceback.extract_tb(error.__traceback__)]
+        if isinstance(error, SyntaxError) and error.filename:
+            frames.append((Path(error.filename), error.lineno))
         own = [frame for frame in frames if frame[0].is_relative_to(self._folder) and not _is_installed(frame[0])]
         path, line = own[-1] if own else (self._folder / PROGRAM, None)
-        text = str(error) if isinstance(error, pulumi.RunError) else f"{type(error).__name__}: {error}"
-        message = f"fails under mocks: {' '.join(text.split())}"
+        message = f"fails under mocks: {' '.join(_describe(error, linecache.getline(str(path), line or 0)).split())}"
         self.end(Declaration(problems=[(path.relative_to(self._folder).as_posix(), line, message, FAILURE_HINT)]))
 
     def end(self, declaration: Declaration) -> NoReturn:
@@ -103,6 +107,30 @@ class _Run(Mocks):
         self.end(declaration)
 
 
+def _describe(error: BaseException, source: str) -> str:
+    """Describe an exception that has passed a line of ``source``. Its text may quote anything, such as a token."""
+    kind, text = type(error).__name__, str(error)
+    if isinstance(error, pulumi.RunError) and _is_raised_by_library(error):
+        return text
+    if _has_used_network(error):
+        return f"{kind}: {_NO_NETWORK}"
+    if isinstance(error, NameError | AttributeError | ImportError):
+        name = getattr(error, "name_from", None) or error.name
+        if name and name in source and is_public_name(name):
+            return f"{kind} for {name}"
+    return f"{kind}: {text}" if text and is_clearly_public("", text) and not has_random_word(text) else kind
+
+
+def _is_raised_by_library(error: BaseException) -> bool:
+    modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return any(module.startswith("talos_stacks.") for module in modules[-1:])
+
+
+def _has_used_network(error: BaseException | None) -> bool:
+    """A client library wraps the error of its socket."""
+    return error is not None and (error.args == (_NO_NETWORK,) or _has_used_network(error.__context__))
+
+
 def _keys_in_own_namespace(args: ClusterArgs) -> list[str]:
     namespace = args._config.name
     keys = (key.partition(":") for key in CONFIG.get())
@@ -120,7 +148,7 @@ def _reject_network(event: str, arguments: tuple[Any, ...]) -> None:
         socket.AF_INET6,
     )
     if is_sending or event in ("socket.getaddrinfo", "socket.gethostbyname"):
-        raise PermissionError("this command gives the program no network")
+        raise PermissionError(_NO_NETWORK)
 
 
 def main(stack: str) -> None:

@@ -35,7 +35,7 @@ PATH = click.Path(readable=False, path_type=Path)
 """A file or a directory. The command reports what is wrong with it."""
 PLATFORM = click.Choice(("bare-metal", "openstack", "proxmox", "scaleway"))
 """The kinds of ``topology.platforms``, which is too slow to import for a help text."""
-SINGLE_STACK = "$PULUMI_STACK, or the only stack, or lab"
+SINGLE_STACK = "$PULUMI_STACK, or the only stack"
 """The default of `--stack` in the help of commands that work on one stack."""
 _OPTION_SYNONYMS = {"-s": "--stack", "-y": "--yes", "-C": "--project", "--json": "--output json"}
 _HOMONYMS = {
@@ -228,12 +228,14 @@ _project_option = click.option(
     "--project",
     type=PATH,
     metavar="DIR",
-    help="the project with the stack files (default: the nearest one from the current directory upward,"
-    " or the checkout that talos-stacks is installed from)",
+    help="the project with the stack files (default: the nearest one from the current directory upward)",
 )
 node_option = click.option("--node", metavar="NAME", multiple=True, help="limit to this node; repeatable")
 talosconfig_option = click.option(
     "--talosconfig", type=PATH, metavar="FILE", help="use these credentials instead of those in the Pulumi state"
+)
+files_only_option = click.option(
+    "--files-only", is_flag=True, help="do not run your own program, and leave out its topology and patches"
 )
 yes_option = click.option("--yes", is_flag=True, help="skip the confirmation prompt")
 

@@ -18,7 +18,6 @@ lazy from talos_stacks.engine.workspace import projectfile
 lazy from talos_stacks.lifecycle.updates.requirements import Requirements
 lazy from talos_stacks.project import (
     StackRef,
-    default_stack,
     find_project,
     is_project,
     is_simulated,
@@ -47,6 +46,7 @@ class Options:
     stack_name: StackName | None = None
     all: bool = False
     yes: bool = False
+    files_only: bool = False
     talosconfig: Path | None = None
     output: str = "text"
     cleanup: ExitStack = field(default_factory=ExitStack)
@@ -82,7 +82,7 @@ def prepare_project(options: Options, command: str) -> None:
 
 
 def resolve_project(options: Options) -> Path:
-    """Return the project folder: --project, or the nearest project upward, or the checkout of this program.
+    """Return the project folder: --project, or else the nearest project upward.
 
     Raises CliError if that is not a project, or if its Pulumi.yaml is invalid.
     """
@@ -96,12 +96,12 @@ def project_folder(options: Options) -> Path:
     if options.project is not None and not is_project(options.project):
         raise CliError(f"{options.project} is not a talos-stacks project: it needs a Pulumi.yaml named talos-stacks")
     folder = options.project or _nearest_project()
-    if not is_project(folder):
+    if folder is None:
         raise CliError(no_project_message())
-    return Path(folder)
+    return folder
 
 
-def _nearest_project() -> Path:
+def _nearest_project() -> Path | None:
     try:
         return find_project()
     except FileNotFoundError:
@@ -117,7 +117,8 @@ def selected_stacks(options: Options, *, clusters: bool = True) -> tuple[StackFi
 
 def declared_stacks(options: Options) -> tuple[StackFile, ...]:
     """Like ``selected_stacks``, with what the program declares in place of the files. Warns of what it cannot know."""
-    files = [with_declared_cluster(file) for file in selected_stacks(options, clusters=False)]
+    stacks = selected_stacks(options, clusters=False)
+    files = [with_declared_cluster(file, files_only=options.files_only) for file in stacks]
     for file in files:
         warn_of_caveats(file)
     return tuple(file for file in files if options.stack or file.has_cluster)
@@ -167,28 +168,36 @@ def stack_for_hints(options: Options, *, has_project: bool) -> str:
         return ""
     if name.organization or os.environ.get("PULUMI_STACK") or not has_project:
         return name.stack
-    is_only_stack = stack_names(options.project or _nearest_project()) == (name.stack,)
+    folder = options.project or _nearest_project()
+    is_only_stack = folder is not None and stack_names(folder) == (name.stack,)
     return "" if is_only_stack else name.stack
 
 
 def selected_stack_ref(options: Options, *, unasked: str = "") -> StackRef:
-    """Return the stack that --stack or PULUMI_STACK names, or else the default one, without reading its file.
+    """Return the stack that --stack or PULUMI_STACK names, or else the only one, without reading its file.
 
-    Raises CliError if --yes, or the option ``unasked``, would change a real stack that nobody has named or confirmed.
+    Raises CliError if --yes, or the option ``unasked``, would change a stack that nobody has named or confirmed.
     """
     folder = project_folder(options).resolve()
-    named = named_stack(options)
-    name = named or default_stack(folder)
-    if not named and (names := stack_names(folder)) and name not in names:
-        raise CliError(f"the project has several stacks, so name one with --stack: {', '.join(names)}")
-    flag = "--yes" if options.yes else unasked
-    if flag and not named and name != "lab":
-        raise CliError(f"{flag} changes the stack without asking, so name it: --stack {name}")
+    name = named_stack(options)
+    if not name:
+        name = _only_stack(folder)
+        if flag := "--yes" if options.yes else unasked:
+            raise CliError(f"{flag} changes the stack without asking, so name it: --stack {name}")
     return StackRef(name, folder / f"Pulumi.{name}.yaml")
 
 
+def _only_stack(folder: Path) -> str:
+    names = stack_names(folder)
+    if not names:
+        raise CliError(no_stack_file_message(folder))
+    if len(names) > 1:
+        raise CliError(f"the project has several stacks, so name one with --stack: {', '.join(names)}")
+    return names[0]
+
+
 def selected_stack(options: Options) -> StackFile:
-    """Read the stack that --stack or PULUMI_STACK names, or else the default one."""
+    """Read the stack that --stack or PULUMI_STACK names, or else the only one."""
     name, folder = selected_stack_ref(options).name, resolve_project(options)
     restore_environment(folder)
     return read(name, folder)

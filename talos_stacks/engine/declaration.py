@@ -17,7 +17,7 @@ from talos_stacks.core.console.terminal import warn
 from talos_stacks.engine.stack_file import IN_PROGRAM, StackFile
 from talos_stacks.engine.workspace.projectfile import read_setting
 from talos_stacks.findings import Finding, FindingsError, Location, format_path, join_names
-from talos_stacks.project.own_code import PROGRAM, has_patches_argument, has_same_code
+from talos_stacks.project.own_code import PROGRAM
 from talos_stacks.topology.stackfile import PARTS
 from talos_stacks.topology.unknown_values import OutputKind, UnknownValues
 
@@ -26,8 +26,10 @@ _MODULE = "talos_stacks.components.declaration"
 _TIMEOUT = 300  # seconds
 _HIDDEN_VARIABLES = ("PULUMI_", "TALOS_STACKS_")
 """The prefixes of Pulumi's credentials and config, and of the variables that instruct a real run."""
-FAILURE_HINT = f"correct it; if it needs real providers or secrets, check it with `talos-stacks preview` ({_MANUAL})"
-_TRUST_HINT = "if you trust that revision, check it out and run `talos-stacks render`"
+FAILURE_HINT = (
+    "correct it, with the whole error that `talos-stacks preview` shows; if it needs real providers or secrets, leave"
+    f" it out with --files-only ({_MANUAL})"
+)
 
 type Problem = tuple[str, int | None, str, str]
 """The file, line, message and hint of a finding."""
@@ -84,29 +86,18 @@ def can_run_program(stack: StackFile) -> bool:
 
 
 def needs_program(stack: StackFile) -> bool:
-    """Return whether a stack's files are known not to describe its cluster, even before its program has run."""
-    if not can_run_program(stack):
-        return False
-    return has_patches_argument(stack.folder) if stack.has_cluster else PARTS.keys().isdisjoint(stack.config)
+    """Return whether only a stack's program can know the topology, because its file has none."""
+    return can_run_program(stack) and PARTS.keys().isdisjoint(stack.config)
 
 
-def with_declared_cluster(stack: StackFile, project: Path | None = None) -> StackFile:
-    """Return the stack with the topology and the patches of its own program, if it has one.
+def with_declared_cluster(stack: StackFile, project: Path | None = None, *, files_only: bool = False) -> StackFile:
+    """Return the stack with the topology and the patches of its own program. Raises FindingsError if that fails.
 
-    ``project`` has the virtual environment, if the stack is from a copy of a revision. A program that fails raises
-    FindingsError if the stack ``needs_program``. Otherwise it may only have other resources that need real providers,
-    so the stack gets a caveat.
+    ``project`` has the virtual environment, if the stack is from a copy of a revision.
     """
-    if not can_run_program(stack):
+    if files_only or not can_run_program(stack):
         return stack
-    if project and not (project == stack.folder or needs_program(stack) or has_same_code(stack.folder, project)):
-        return without_program(stack, "is not run, because that revision has other Python code than the working tree")
-    try:
-        declared = read_declaration(stack, project)
-    except FindingsError as error:
-        if needs_program(stack):
-            raise
-        return replace(stack, caveats=tuple(map(_as_caveat, error.findings)))
+    declared = read_declaration(stack, project)
     if declared.cluster is None:
         return stack
     stack = replace(
@@ -117,17 +108,6 @@ def with_declared_cluster(stack: StackFile, project: Path | None = None) -> Stac
         caveats=tuple(declared.caveats),
     )
     return stack if declared.is_in_stack_file else stack.with_declared_topology(declared.cluster, declared.unknown)
-
-
-def without_program(stack: StackFile, reason: str) -> StackFile:
-    """Return a stack as its files describe it, with a caveat if it has a program that could add to them."""
-    if not can_run_program(stack):
-        return stack
-    return replace(stack, caveats=(_as_caveat(Finding(Location(PROGRAM), reason, _TRUST_HINT)),))
-
-
-def _as_caveat(problem: Finding) -> Finding:
-    return replace(problem, message=f"{problem.message}; any patches that the program passes are left out")
 
 
 def warn_of_caveats(stack: StackFile) -> None:

@@ -74,7 +74,7 @@ class PlanOrigin:
     @classmethod
     def of(cls, stack: PulumiStack, state: StateIndex) -> Self:
         """Take the origin now, from a state whose secrets are encrypted."""
-        files = _digest_inputs(stack.folder or find_project(), stack.short_name)
+        files = _digest_inputs(stack.folder or find_project() or Path.cwd(), stack.short_name)
         return cls(stack=stack.short_name, update=last_update_id(state), state=digest_state(state), files=files)
 
     @classmethod
@@ -323,5 +323,5 @@ def _summarize(preview: PulumiPreview, files: str) -> dict[str, Any]:
 
 
 def _digest_files_of(stack: PulumiStack) -> str:
-    digests = digest_each_file(stack.folder or find_project(), stack.short_name)
+    digests = digest_each_file(stack.folder or find_project() or Path.cwd(), stack.short_name)
     return hashlib.sha256(json.dumps(digests).encode()).hexdigest()

@@ -69,12 +69,6 @@ def ignored_stack_files(folder: Path) -> list[Finding]:
     return findings
 
 
-def default_stack(folder: Path) -> str:
-    """Return the stack to use if none is named: the project's only stack, or else ``lab``."""
-    names = stack_names(folder)
-    return names[0] if len(names) == 1 else "lab"
-
-
 def is_project(folder: Path) -> bool:
     """Return whether a folder is a talos-stacks project. A project does not need a patches/ folder."""
     project_file = folder / "Pulumi.yaml"
@@ -109,10 +103,10 @@ def no_project_message() -> str:
     return f"there is no project in {Path.cwd()} or above it; create one with `talos-stacks new`"
 
 
-def find_project() -> Path:
-    """Return the nearest project at or above the working directory, or ``DATA`` if there is none.
+def find_project() -> Path | None:
+    """Return the nearest project at or above the working directory, or None if there is none.
 
     Raises FileNotFoundError if the working directory has been deleted.
     """
     here = Path.cwd()
-    return next((folder for folder in (here, *here.parents) if is_project(folder)), DATA)
+    return next((folder for folder in (here, *here.parents) if is_project(folder)), None)

@@ -11,7 +11,6 @@ PROGRAM = "__main__.py"
 _EARLIER_PROGRAMS = ("3ffecba491a859ae", "988725e554e77080")
 """The digests of the programs that earlier releases wrote into projects. Add one when ``__main__.py`` changes."""
 _MODULES = ("*.py", "[!.]*/*.py", "src/*/*.py")
-_PATCHES_ARGUMENT = re.compile(r"(?:[(,]|^)\s*patches=|[(,]\s*patches\s*=(?!=)", re.MULTILINE)
 _TEMPLATE_CODE = re.compile(r"\{\{.*?\}\}|\{%.*?%\}", re.DOTALL)
 _DATA = re.compile(r"""\bdata\b(?:(?:\.get\(|\[)\s*["']([^"']+)["']|\.(\w+)\b(?!\())?""")
 
@@ -25,18 +24,6 @@ def is_standard_program(path: Path) -> bool:
     """Return whether the program in a file or a folder deploys the stack files and nothing else."""
     own = path / PROGRAM if path.is_dir() else path
     return own.is_file() and digest(own.read_bytes()) in (*_EARLIER_PROGRAMS, digest((DATA / PROGRAM).read_bytes()))
-
-
-def has_patches_argument(project: Path) -> bool:
-    """Return whether the user's own program plainly passes patches. It can also do so in ways that only a run shows."""
-    return any(_PATCHES_ARGUMENT.search(text) for text in _texts(project, *_MODULES))
-
-
-def has_same_code(revision: Path, project: Path) -> bool:
-    """Return whether the project has each Python file in the copy of a revision, with the same content."""
-    files = (file for file in revision.rglob("*.py") if file.is_file())
-    pairs = ((file, project / file.relative_to(revision)) for file in files)
-    return all(own.is_file() and own.read_bytes() == file.read_bytes() for file, own in pairs)
 
 
 def reads_data_key(project: Path, key: str, patches: Mapping[str, str]) -> bool:

@@ -69,7 +69,7 @@ def parse_storage_systems(text: str) -> frozenset[str] | None:
 
 def home(project: Path | None = None) -> Path:
     """Return the folder that contains all labs of a project. Raises LabError for an unusable LAB_HOME."""
-    text = os.environ.get(HOME) or str((project or find_project()) / ".lab")
+    text = os.environ.get(HOME) or str((project or find_project() or Path.cwd()) / ".lab")
     try:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError):
             Path(text).stat()  # Neither `resolve` nor `exists` raises for a loop or a long name.

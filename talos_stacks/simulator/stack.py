@@ -268,6 +268,11 @@ class LabStack:
         except InventoryError as error:
             raise StackError(str(error)) from None
 
+    @property
+    def program_options(self) -> tuple[str, ...]:
+        """The options with which a command such as `check` knows as much of the user's program as the lab does."""
+        return ("--files-only",)
+
     def command(self, *arguments: str) -> list[str]:
         """Return the command line that runs a command of this installation's talos-stacks on the stack."""
         selection = ["--project", str(self.path.parent), "--stack", self.name]

@@ -29,6 +29,12 @@ def checkout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
+def named_stack(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Name the checkout's stack in the environment, as --yes requires."""
+    monkeypatch.setenv("PULUMI_STACK", "lab")
+
+
+@pytest.fixture
 def bundle() -> Bundle:
     return generate_secrets("v1.6")
 

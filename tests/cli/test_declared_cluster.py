@@ -91,47 +91,48 @@ def test_patches_of_the_program_count_with_the_topology_of_the_stack_file(run):
     assert code == 1 and "passes patches, which this command cannot rewrite" in err
 
 
-def write_program_with_keywords(code):
-    """Write a program that passes its patches without the text `patches=`, for the topology of the stack file."""
+def write_program_with_stack_file(code):
+    """Write a program that passes its patches for the topology of the stack file."""
     Path("Pulumi.edge.yaml").write_text(json.dumps({"config": {"talos-stacks:cluster": TOPOLOGY}}))
-    write_program(code, "ClusterArgs.from_config(**{'patches': patches})")
+    write_program(code, "ClusterArgs.from_config(patches=patches)")
 
 
-def test_patches_count_however_the_program_passes_them(run):
-    write_program_with_keywords("patches['all/71-b.yaml'] = {'machine': {'kubelt': {}}}")
+def test_program_that_fails_is_an_error_unless_only_the_files_are_wanted(run):
+    write_program_with_stack_file("ClusterArg.from_config()")
     code, out, _ = run("check")
-    assert code == 2 and "kubelt" in out
+    assert code == 2 and "__main__.py:4: fails under mocks: NameError for ClusterArg;" in out and "--files-only" in out
+    assert run("render")[0] == 1 and not Path("out").exists()
+    assert run("check", "--files-only") == (0, "edge: no findings\n", "")
+    for command in ("render", "draw", "explain cp cluster.clusterName"):
+        assert run(*command.split(), "--files-only")[0] == 0
 
 
-def test_failure_of_a_program_that_may_add_nothing_is_a_warning(run):
-    write_program_with_keywords("raise ValueError('needs a provider')")
-    code, out, err = run("check")
-    assert (code, out) == (0, "edge: no findings, 1 warning\n")
-    assert "ValueError: needs a provider; any patches that the program passes are left out" in err
-
-
-def test_revision_with_other_code_is_not_run_if_its_files_may_describe_the_cluster(run, project):
-    git(project, "init", "--quiet")
-    write_program_with_keywords(f"open({str(project / 'ran')!r}, 'w')")
-    commit(project)
-    code, _, err = run("diff", "--from-rev", "HEAD", "--to-rev", "HEAD")
-    assert code == 0 and "is not run with --to-rev" in err
-    write_program_with_keywords(set_variable("north"))
-    code, out, err = run("diff", "--from-rev", "HEAD")
-    assert code == 2 and "north" in out and "has other Python code" in err and not Path("ran").exists()
-    commit(project)
-    code, _, err = run("diff", "--from-rev", "HEAD")
-    assert code == 0 and "left out" not in err
+@pytest.mark.parametrize(
+    ("code", "description"),
+    [
+        ("int(os.environ['HOOK'])", "4: fails under mocks: ValueError;"),
+        ("raise pulumi.RunError(os.environ['HOOK'])", "4: fails under mocks: RunError;"),
+        ("getattr(os, os.environ['HOOK'])", "4: fails under mocks: AttributeError;"),
+        ("token = 'sesame", "4: fails under mocks: SyntaxError;"),
+        ("ClusterArgs.from_config()", "4: fails under mocks: 1 error; nothing was changed talos-stacks:cluster"),
+    ],
+)
+def test_failure_quotes_only_the_messages_of_the_library(run, monkeypatch, code, description):
+    monkeypatch.setenv("HOOK", "sesame")
+    write_program(f"import os; {code}")
+    _, out, err = run("check")
+    assert f"__main__.py:{description}" in out and "sesame" not in out + err
 
 
 def test_diff_runs_the_old_program_but_never_that_of_a_named_new_revision(run, project):
     git(project, "init", "--quiet")
-    write_program(set_variable("north"))
+    write_program_with_stack_file(set_variable("north"))
     commit(project)
-    write_program(set_variable("south") + f"\nopen({str(project / 'ran')!r}, 'w')")
+    write_program_with_stack_file(set_variable("south") + f"\nopen({str(project / 'ran')!r}, 'w')")
     commit(project)
     code, _, err = run("diff", "--stack", "edge", "--from-rev", "HEAD~", "--to-rev", "HEAD")
     assert code == 1 and "would run the program of HEAD" in err and not Path("ran").exists()
+    assert run("diff", "--from-rev", "HEAD~", "--to-rev", "HEAD", "--files-only")[0] == 0 and not Path("ran").exists()
     code, out, _ = run("diff", "--from-rev", "HEAD~")
     assert code == 2 and "north" in out and "south" in out
 

@@ -211,6 +211,7 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
     monkeypatch.setattr("asyncio.open_connection", AsyncMock(return_value=(None, Mock())))
     mock_http(monkeypatch, lambda _: httpx.Response(503))
     fake_updates(monkeypatch)
+    monkeypatch.setenv("PULUMI_STACK", "lab")
     monkeypatch.setattr("talos_stacks.engine.destroy.snapshot.DestroySnapshot.take", AsyncMock())
     pulumi.errors["ls"] = "error: the state is unreadable"
     monkeypatch.setattr("talos_stacks.engine.backend.set_value", lambda *_: None)

@@ -15,6 +15,8 @@ from tests.cli.memory_pulumi import memory_pulumi
 from tests.cli.updates import fake_updates
 from tests.state.entries import resource
 
+pytestmark = pytest.mark.usefixtures("named_stack")
+
 NODE = "lab-worker-01"
 VM = resource(tokens.OPENSTACK_SERVER, NODE, tokens.OPENSTACK_NODE, created="2020-01-01T00:00:00Z")
 MEMBERSHIP = resource(tokens.MEMBERSHIP, NODE, created="2020-01-01T00:01:00Z", replaceWith=[VM["urn"]])

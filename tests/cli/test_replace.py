@@ -22,6 +22,8 @@ from tests.cli.support import Run
 from tests.cli.updates import Updates, fake_updates
 from tests.docs.outputs import assert_documented
 
+pytestmark = pytest.mark.usefixtures("named_stack")
+
 NODE = "lab-worker-01"
 URN = f"urn:pulumi:lab::talos-stacks::{tokens.MEMBERSHIP}::{NODE}"
 MEMBERSHIP = {"urn": URN, "type": tokens.MEMBERSHIP, "created": "2020-01-01T00:00:00.123456789Z"}

@@ -48,7 +48,7 @@ def test_diff_reads_the_shared_file_of_the_revision(run: Run, checkout: Path, sh
 def test_raise_changes_only_its_own_stack(run: Run, checkout: Path, shared: Path) -> None:
     edit(shared, f"contract: {CONTRACT}", f"contract: {PREVIOUS_CONTRACT}")
     before = shared.read_bytes()
-    code, out, err = run("raise-contract", "--yes")
+    code, out, err = run("raise-contract", "--stack", "lab", "--yes")
     assert code == 0, out + err
     stack = read("lab", checkout)
     assert stack.cluster["versions"]["contract"] == CONTRACT and shared.read_bytes() == before

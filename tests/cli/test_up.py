@@ -33,7 +33,7 @@ from tests.cli.updates import Keyboard, Updates, during_preview, fake_updates, s
 from tests.e2e.support.small import small_cluster
 from tests.reports import fake_report
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("named_stack")]
 
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 
@@ -156,6 +156,7 @@ def test_plan_ends_with_what_the_state_has_of_each_erased_machine_and_disk(
     options: list[str], run: Run, updates: Updates, checkout: Path, fake_pulumi: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (checkout / "Pulumi.lab.yaml").rename(checkout / "Pulumi.real.yaml")
+    monkeypatch.delenv("PULUMI_STACK")
     disks = [{"interface": "scsi0", "size": 20}, {"interface": "scsi1", "serial": "data", "size": 100}]
     steps = [
         step("delete", tokens.MEMBERSHIP, "w-1", address="192.0.2.1"),

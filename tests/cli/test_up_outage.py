@@ -12,6 +12,8 @@ from tests.cli.updates import fake_updates, step
 from tests.reports import fake_report
 from tests.terminal import on_terminal
 
+pytestmark = pytest.mark.usefixtures("named_stack")
+
 JOIN = {"op": "create", "urn": f"urn:pulumi:lab::talos-stacks::{tokens.CONFIGURATION_APPLY}::lab-worker-01"}
 FENCE = "sed -i '/^onboot:/d' /etc/pve/nodes/pve2/qemu-server/121.conf"
 

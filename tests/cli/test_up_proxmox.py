@@ -13,6 +13,8 @@ from tests.docs.outputs import assert_documented
 from tests.e2e.support.small import small_cluster
 from tests.state.replacement import entry, membership, release
 
+pytestmark = pytest.mark.usefixtures("named_stack")
+
 DELETION = step("delete", tokens.PROXMOX_VM, "cp-3", "113", "cp-3")
 FENCE = "sed -i '/^onboot:/d' /etc/pve/nodes/pve2/qemu-server/113.conf"
 OUTAGE = HostOutage(given_up={"cp-3": "pve2"}, urns=[DELETION["urn"]], stale_vms={"113": "cp-3"}, fences={"113": FENCE})

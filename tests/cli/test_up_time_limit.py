@@ -16,6 +16,8 @@ from talos_stacks.lifecycle.rollout.order import STOP_AFTER, TimeLimitReached
 from tests.cli.many_stacks.support import write_stacks
 from tests.cli.updates import fake_updates, step
 
+pytestmark = pytest.mark.usefixtures("named_stack")
+
 STOP = f'before hook "health gate before upgrade" failed: {TimeLimitReached(["w2"])}'
 
 

@@ -335,7 +335,6 @@ def test_cached_release_is_recorded_in_the_next_project_unless_that_contradicts_
 ):
     with monkeypatch.context() as outside:
         outside.chdir(tmp_path)
-        outside.setattr("talos_stacks.project.DATA", tmp_path)  # as in a wheel
         program = ensure_tool(pulumi)
     assert list(tmp_path.rglob(record.name)) == []
     record.write_text(checksum_line("other.zip", b"").strip())

@@ -44,7 +44,6 @@ def mirror(tmp_path, monkeypatch):
     for name in [name for name in os.environ if name.lower().endswith("_proxy") or name == NO_ACQUISITION]:
         monkeypatch.delenv(name)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("talos_stacks.project.DATA", tmp_path)  # so that nothing is recorded in the checkout
     plugins._install_once.cache_clear()
     with running_mirror() as mirror:
         monkeypatch.setenv("TALOS_STACKS_DOWNLOADS", mirror.url)

@@ -6,7 +6,7 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.decorators import command, output_option, stack_option
+from talos_stacks.cli.decorators import command, files_only_option, output_option, stack_option
 from talos_stacks.cli.options import Options, resolve_project, selected_stack_names
 lazy from talos_stacks.cli.output.reports import print_checks
 lazy from talos_stacks.core.console.hints import address_hints_to
@@ -31,8 +31,8 @@ The command checks:
   - each node's rendered patches and final machine config, also with Talos's own validator if
     talosctl is on PATH
 
-If your own program has the topology or passes patches, the command runs it under mocks, also in the
-revision of --from-rev.
+If you have your own program, the command runs it under mocks, also in the revision of --from-rev. A
+program that fails is a finding.
 
 Without --stack, it also reports patches for stacks, nodes and zones that do not exist. It then warns about
 patches that are empty for every node, and about addresses, VMs and other things that two stacks share.
@@ -73,6 +73,7 @@ class CheckOptions(Options):
 
 @command("check", help=_ABOUT, epilog=_EPILOG, options=CheckOptions)
 @stack_option()
+@files_only_option
 @output_option()
 @click.option(
     "--without-secrets",
@@ -92,7 +93,9 @@ def run(options: CheckOptions) -> int:
         return 0
     folder = resolve_project(options)
     names = selected_stack_names(options)
-    results = check_stacks(folder, names, from_rev=options.from_rev, without_secrets=options.without_secrets)
+    results = check_stacks(
+        folder, names, from_rev=options.from_rev, without_secrets=options.without_secrets, files_only=options.files_only
+    )
     project_findings, project_warnings = ((), ()) if options.stack else check_project(results, folder / "patches")
     results = [
         replace(result, findings=tuple(finding for finding in result.findings if finding not in project_findings))

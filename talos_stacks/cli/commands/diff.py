@@ -12,6 +12,7 @@ from talos_stacks.cli.decorators import (
     PATH,
     SINGLE_STACK,
     command,
+    files_only_option,
     node_option,
     output_option,
     stack_option,
@@ -82,9 +83,12 @@ class DiffOptions(Options):
 @click.option("--to", "new", type=PATH, metavar="DIR", help="the new directory, written by `render`")
 @click.option("--from-rev", metavar="REV", help="the old Git revision")
 @click.option("--to-rev", metavar="REV", help="the new Git revision (default: the working tree)")
+@files_only_option
 @output_option()
 def run(options: DiffOptions) -> int:
     """Compare, and return 2 if anything differs."""
+    if options.files_only and not options.from_rev:
+        raise CliError("--files-only needs --from-rev, because no other comparison runs your program")
     if options.old or options.new:
         _reject_combination("--from and --to", options.from_rev, options.to_rev, options.talosconfig)
         if not (options.old and options.new):
@@ -95,7 +99,9 @@ def run(options: DiffOptions) -> int:
         if not options.from_rev:
             raise CliError("--to-rev needs --from-rev")
         project = resolve_project(options)
-        comparison = compare_revisions(project, options.from_rev, options.to_rev, options.stack, options.node)
+        comparison = compare_revisions(
+            project, options.from_rev, options.to_rev, options.stack, options.node, files_only=options.files_only
+        )
         return _report(options, *comparison)
     return _report(
         options, *compare_running(deployed_stack(options), options.node, options.talosconfig, options.cleanup)

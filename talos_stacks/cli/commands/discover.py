@@ -108,8 +108,7 @@ def _stack(options: DiscoverOptions) -> StackFile | None:
     is_named = options.stack or options.project or os.environ.get("PULUMI_STACK")
     if options.targets and not (is_named or options.write or options.boot):
         try:
-            if not selected_stack_ref(options).path.exists():
-                return None
+            selected_stack_ref(options)
         except CliError:
             return None
     return selected_stack(options)

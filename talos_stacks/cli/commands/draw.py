@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from talos_stacks.cli.decorators import command, stack_option
+from talos_stacks.cli.decorators import command, files_only_option, stack_option
 lazy from talos_stacks.cli.options import Options, declared_stacks, resolve_project
 lazy from talos_stacks.cli.output.diagram import Diagram, build_diagram
 lazy from talos_stacks.core.console.terminal import print_json, print_result, print_verbatim
@@ -35,6 +35,7 @@ The stacks of this project, drawn from their stack files by `talos-stacks draw -
     default="mermaid",
     help="output format (default: mermaid)",
 )
+@files_only_option
 @click.option("--write", is_flag=True, help=f"write the diagrams of all stacks to {DOCUMENT}")
 def run(options: Options, write: bool) -> int:
     if write:

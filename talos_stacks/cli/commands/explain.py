@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from talos_stacks.cli.decorators import command, output_option, stack_option
+from talos_stacks.cli.decorators import command, files_only_option, output_option, stack_option
 lazy from talos_stacks.cli.options import Options, declared_stacks
 lazy from talos_stacks.core.console.terminal import colorize, print_json, print_verbatim
 lazy from talos_stacks.core.trees import map_strings
@@ -35,6 +35,7 @@ _MAX_VALUE_LENGTH = 500
 @click.argument("node_name", metavar="NODE", help="the node's name")
 @click.argument("path", help="the path of the value, such as machine.certSANs")
 @stack_option("the one that has this node")
+@files_only_option
 @output_option()
 def run(options: Options, node_name: str, path: str) -> int:
     prepared = prepare(stack_of_node(declared_stacks(options), node_name))

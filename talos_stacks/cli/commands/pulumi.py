@@ -30,6 +30,7 @@ exit codes:
 @click.argument("words", nargs=-1, metavar="[ARGUMENT]...", help="Pulumi's arguments; a leading option needs -- first")
 def run(_: Options, words: Sequence[str]) -> int:
     """Replace this process with Pulumi, or return an exit code."""
-    restore_environment(find_project())
-    restore_ignored_files(find_project())
+    if project := find_project():
+        restore_environment(project)
+        restore_ignored_files(project)
     return wrapper.main(list(words))

@@ -7,7 +7,7 @@ lazy import shlex
 
 import click
 
-from talos_stacks.cli.decorators import SINGLE_STACK, command, stack_option, yes_option
+from talos_stacks.cli.decorators import SINGLE_STACK, command, files_only_option, stack_option, yes_option
 lazy from talos_stacks.cli.options import Options, selected_stack
 lazy from talos_stacks.cli.output.confirm import confirm
 lazy from talos_stacks.cli.output.reports import diff_lines, section
@@ -171,10 +171,11 @@ def _plaintext_secrets(plan: Plan) -> set[str]:
     help="take a new default, or a difference by its path, as the report names them; repeatable",
 )
 @click.option("--dry-run", is_flag=True, help="print the changes and write nothing")
+@files_only_option
 @yes_option
 def run(options: Options, to: str | None, accept: Sequence[str], dry_run: bool) -> int:
     stack = selected_stack(options)
-    declared = with_declared_cluster(stack) if stack.has_cluster else stack
+    declared = with_declared_cluster(stack, files_only=options.files_only) if stack.has_cluster else stack
     warn_of_caveats(declared)
     if declared.program_patches:
         raise CliError(

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from talos_stacks.cli.decorators import PATH, command, node_option, output_option, stack_option
+from talos_stacks.cli.decorators import PATH, command, files_only_option, node_option, output_option, stack_option
 from talos_stacks.cli.options import Options, declared_stacks, resolve_project
 lazy from talos_stacks.core.console.terminal import print_json, print_result
 lazy from talos_stacks.core.errors import CliError
@@ -32,7 +32,7 @@ reads the real values from the Pulumi state and the stack's config, and before t
 `secrets.importFrom`. Only you can then read the files, and <node>/secrets.json lists the paths of the
 secrets.
 
-If your own program has the topology or passes patches, the command runs it under mocks. An Output
+If you have your own program, the command runs it under mocks, and fails if the program does. An Output
 appears as its key, such as <endpoint>, and rendering.json lists those keys."""
 _EPILOG = """examples:
   talos-stacks render                          # all stacks, into out/<stack>
@@ -60,6 +60,7 @@ class RenderOptions(Options):
     default=True,
     help="write origins.json, which lets `diff` name the patch behind a change; --no-origins is faster",
 )
+@files_only_option
 @output_option()
 def run(options: RenderOptions) -> int:
     """Render the selected stacks, either all or none."""

@@ -24,7 +24,7 @@ from talos_stacks.engine.configs.rendered_configs import PreparedStack, prepare
 from talos_stacks.engine.configs.secret_files import SecretDifference, diff_secrets
 from talos_stacks.engine.configs.stored_renderings import RenderedConfig, RenderedStack
 from talos_stacks.engine.configs.stored_renderings import read as read_folders
-from talos_stacks.engine.declaration import needs_program, warn_of_caveats, with_declared_cluster, without_program
+from talos_stacks.engine.declaration import can_run_program, warn_of_caveats, with_declared_cluster
 from talos_stacks.engine.stack_file import StackFile, read
 from talos_stacks.findings import FindingsError
 from talos_stacks.lifecycle.health.installation import reconfigure_hint
@@ -68,12 +68,12 @@ def _cause_of_rendered(before: RenderedConfig, after: RenderedConfig) -> Cause:
 
 
 def compare_revisions(
-    folder: Path, from_rev: str, to_rev: str | None, only_stack: str, only_nodes: Sequence[str]
+    folder: Path, from_rev: str, to_rev: str | None, only_stack: str, only_nodes: Sequence[str], *, files_only: bool
 ) -> Comparison:
     """Compare two Git revisions of a project. Without ``to_rev``, the new one is the working tree. Raises CliError."""
     with revisions.tree(folder, from_rev) as old, revisions.tree(folder, to_rev) as new:
         names = [only_stack] if only_stack else sorted({*stackfile.names(old), *stackfile.names(new)})
-        if to_rev:
+        if to_rev and not files_only:
             names = [
                 name
                 for name in names
@@ -81,8 +81,8 @@ def compare_revisions(
             ]
         pairs = [
             (
-                _prepare_revision(name, old, from_rev, folder, may_run=not to_rev),
-                _prepare_revision(name, new, to_rev or "working tree", folder, may_run=not to_rev),
+                _prepare_revision(name, old, from_rev, folder, files_only=files_only),
+                _prepare_revision(name, new, to_rev or "working tree", folder, files_only=files_only),
             )
             for name in names
         ]
@@ -98,10 +98,10 @@ def compare_revisions(
 def _can_compare_without_program(name: str, folders: Iterable[Path], to_rev: str, *, is_named: bool) -> bool:
     """The new revision may be a stranger's, and naming it must not run its code."""
     with suppress(FindingsError):  # The comparison reports it.
-        if any(name in stackfile.names(folder) and needs_program(read(name, folder)) for folder in folders):
+        if any(name in stackfile.names(folder) and can_run_program(read(name, folder)) for folder in folders):
             problem = (
                 f"{name} is not compared, because that would run the program of {to_rev}; if you trust that"
-                " revision, check it out and omit --to-rev"
+                " revision, check it out and omit --to-rev, or else add --files-only"
             )
             if is_named:
                 raise CliError(problem)
@@ -110,12 +110,14 @@ def _can_compare_without_program(name: str, folders: Iterable[Path], to_rev: str
     return True
 
 
-def _prepare_revision(name: str, folder: Path, revision: str, project: Path, *, may_run: bool) -> PreparedStack | None:
+def _prepare_revision(
+    name: str, folder: Path, revision: str, project: Path, *, files_only: bool
+) -> PreparedStack | None:
     if name not in stackfile.names(folder):
         return None
     try:
         file = read(name, folder)
-        file = with_declared_cluster(file, project) if may_run else without_program(file, "is not run with --to-rev")
+        file = with_declared_cluster(file, project, files_only=files_only)
         warn_of_caveats(file)
         return prepare(file) if file.has_cluster else None
     except (CliError, FindingsError) as error:

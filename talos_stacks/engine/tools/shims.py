@@ -9,7 +9,7 @@ from pathlib import Path
 from shlex import join
 
 from talos_stacks.core.files import replace_file
-from talos_stacks.project import find_project
+from talos_stacks.project import DATA, find_project
 
 
 def scripts_folder() -> Path:
@@ -47,7 +47,7 @@ def with_language_host(environment: Mapping[str, str], pulumi: Path | None = Non
     path = environment.get("PATH", os.defpath)
     host, on_path = find_language_host(pulumi, path), find_language_host(None, path)
     if host is None:
-        folder = find_project() / ".engine"
+        folder = (find_project() or DATA) / ".engine"
         write_script(folder / _LANGUAGE_HOST, _FALLBACK_HOST)
         path = os.pathsep.join([path, str(folder)])
     elif on_path and not on_path.samefile(host):  # Pulumi prefers the host on PATH, even one of another release

@@ -140,7 +140,7 @@ def _record_path() -> Path | None:
         folder = _project.value or find_project()
     except FileNotFoundError:
         return None
-    return folder / RECORD if is_project(folder) else None
+    return folder / RECORD if folder and is_project(folder) else None
 
 
 def known_checksums(pins: Mapping[str, str]) -> dict[str, str]:

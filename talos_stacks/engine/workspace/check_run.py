@@ -28,14 +28,16 @@ from talos_stacks.project import ignored_stack_files, revisions
 
 
 def check_stacks(
-    folder: Path, names: Sequence[str], *, from_rev: str | None, without_secrets: bool
+    folder: Path, names: Sequence[str], *, from_rev: str | None, without_secrets: bool, files_only: bool
 ) -> list[StackResult]:
     """Check each stack, and print its warnings. ``from_rev`` is the Git revision that is deployed."""
     keys = KeysInGit(folder)
     with ExitStack() as cleanup:
         revision = cache(lambda: cleanup.enter_context(revisions.tree(folder, from_rev)))
         return [
-            _read_and_check(name, folder, revision, keys, from_rev=from_rev, without_secrets=without_secrets)
+            _read_and_check(
+                name, folder, revision, keys, from_rev=from_rev, without_secrets=without_secrets, files_only=files_only
+            )
             for name in names
         ]
 
@@ -48,8 +50,9 @@ def _read_and_check(
     *,
     from_rev: str | None,
     without_secrets: bool,
+    files_only: bool,
 ) -> StackResult:
-    known = cache(lambda: findings_in_revision(name, revision(), folder) if from_rev else set())
+    known = cache(lambda: findings_in_revision(name, revision(), folder, files_only=files_only) if from_rev else set())
 
     def is_known(finding: Finding) -> bool:
         if from_rev and finding.check == KEY_IN_GIT:
@@ -57,7 +60,7 @@ def _read_and_check(
         return finding_key(finding) in known()
 
     try:
-        file = with_declared_cluster(read(name, folder))
+        file = with_declared_cluster(read(name, folder), files_only=files_only)
         result = check_stack(file, without_secrets=without_secrets, is_known=is_known, keys=keys)
     except FindingsError as error:
         return StackResult(name, error.findings)

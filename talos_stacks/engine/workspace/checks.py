@@ -66,12 +66,12 @@ class StackResult:
     has_cluster: bool = True
 
 
-def findings_in_revision(name: str, folder: Path, project: Path) -> set[str]:
+def findings_in_revision(name: str, folder: Path, project: Path, *, files_only: bool) -> set[str]:
     """Return the keys of a stack's findings in ``folder``, which has the files of a Git revision of the project."""
     if name not in stackfile.names(folder):
         return set()
     try:
-        findings = check_stack(with_declared_cluster(read(name, folder), project)).findings
+        findings = check_stack(with_declared_cluster(read(name, folder), project, files_only=files_only)).findings
     except FindingsError:  # such a stack was not deployed
         return set()
     return {finding_key(part) for finding in findings for part in by_node(finding)}

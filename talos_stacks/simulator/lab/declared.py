@@ -14,9 +14,10 @@ from talos_stacks.simulator.errors import LabError
 from talos_stacks.simulator.run import Run
 from talos_stacks.simulator.settings import is_enabled
 from talos_stacks.simulator.stack import LabStack, read
+lazy from talos_stacks.core.console.terminal import warn
 lazy from talos_stacks.core.trees import find_value
 lazy from talos_stacks.engine import stack_file
-lazy from talos_stacks.engine.declaration import Declaration, needs_program, read_declaration
+lazy from talos_stacks.engine.declaration import Declaration, can_run_program, needs_program, read_declaration
 lazy from talos_stacks.topology.node_ranges import expand_nodes, mapping
 
 # A dataclass evaluates its annotations, which would resolve the lazy imports.
@@ -35,6 +36,11 @@ class DeclaredStack(LabStack):
         """Whether the real run may have other addresses than ``cluster``, so that the lab must be isolated."""
         return not self.declaration.is_in_stack_file
 
+    @property
+    @override
+    def program_options(self) -> tuple[str, ...]:
+        return ()
+
 
 def _declared(stack: LabStack, declaration: Declaration) -> DeclaredStack:
     cluster = stack.cluster
@@ -44,16 +50,21 @@ def _declared(stack: LabStack, declaration: Declaration) -> DeclaredStack:
 
 
 def read_with_program(name: str, folder: Path) -> LabStack:
-    """Read a stack, and run its program if the file does not describe the cluster. Raises LabError or StackError."""
+    """Read a stack, with what its own program declares. Raises LabError or StackError."""
     stack = read(name, folder)
     try:
         file = stack_file.read(name, folder)
     except FindingsError:  # `check` and the update report it.
         return stack
     try:
-        declaration = read_declaration(file) if needs_program(file) else Declaration()
+        declaration = read_declaration(file) if can_run_program(file) else Declaration()
     except FindingsError as error:
-        raise LabError(str(error)) from None
+        if needs_program(file):
+            raise LabError(str(error)) from None
+        # The lab runs the program with Pulumi, and so fails itself if the cause is not the mocks.
+        for finding in error.findings:
+            warn(f"the lab has only what the stack file describes: {finding.location}: {finding.message}")
+        return stack
     if declaration.cluster is None:
         return stack
     if not declaration.is_in_stack_file and (keys := list(_unsupported_keys(stack, declaration))):

@@ -69,7 +69,7 @@ def _spawn(run: Run, command: Sequence[str]) -> subprocess.Popen[bytes]:
 def _lab_prefix(stack: str, project: Path) -> str:
     """Return the words that run a command in a stack's lab, from the current directory."""
     words = ["talos-stacks", "lab", "run", "--stack", stack]
-    if project.resolve() != find_project().resolve():
+    if project.resolve() != find_project():
         words += ["--project", str(project.resolve())]
     return join([*words, "--"])
 

@@ -297,7 +297,7 @@ def check(stack: LabStack, revision: str = "") -> None:
     A subprocess keeps the simulator independent of the program. Secrets may be unset, since the lab generates them.
     ``revision`` is the one that stands for the deployed cluster.
     """
-    command = stack.command("check", "--without-secrets")
+    command = stack.command("check", "--without-secrets", *stack.program_options)
     command += [f"--from-rev={revision}"] if revision else []
     outside_lab = {name: value for name, value in os.environ.items() if name != LAB_PREFIX}  # it checks the real files
     with terminal_clock.paused():

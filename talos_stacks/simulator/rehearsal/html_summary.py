@@ -145,8 +145,9 @@ class RehearsalInputs:
     def of(cls, stack: LabStack, revision: str) -> RehearsalInputs:
         """Start ``talos-stacks draw``, and ``diff`` if there is a revision. Both read the files immediately."""
         executor = ThreadPoolExecutor()
-        drawing = executor.submit(_run_command, stack, "draw")
-        diff = executor.submit(_run_command, stack, "diff", "--from-rev", revision) if revision else None
+        drawing = executor.submit(_run_command, stack, "draw", *stack.program_options)
+        comparison = ("diff", "--from-rev", revision, *stack.program_options)
+        diff = executor.submit(_run_command, stack, *comparison) if revision else None
         executor.shutdown(wait=False)
         return cls(revision, drawing, diff)
 

@@ -17,6 +17,7 @@ from tests.state.entries import configured
 def pulumi(tmp_path, monkeypatch):
     """A cluster on bare metal."""
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PULUMI_STACK", "lab")
     (tmp_path / "Pulumi.yaml").write_text("name: talos-stacks\nruntime: python\n")
     write_stack(small_cluster("bare-metal"))
     pulumi = memory_pulumi(tmp_path, monkeypatch)

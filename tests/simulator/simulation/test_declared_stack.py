@@ -64,7 +64,7 @@ def test_lab_starts_without_machines_if_the_program_fails_under_mocks(lab: Lab) 
     write_program(lab, "raise ValueError('needs a real value')")
     lines: list[str] = []
     assert read_if_program_allows("trial", lab.project, lines.append).hardware() == []
-    assert "__main__.py:2: fails under mocks: ValueError: needs a real value" in lines[0]
+    assert "__main__.py:2: fails under mocks: ValueError;" in lines[0]
 
 
 def test_lab_on_loopback_addresses_rejects_a_topology_that_moves_into_the_program(lab: Lab) -> None:

@@ -83,7 +83,7 @@ def up_to_date(stack: str) -> str:
 
 def kubeconfig_hint(project: Path) -> str:
     """Return the last line of a cluster's first update."""
-    selection = [] if project.resolve() == find_project().resolve() else ["--project", str(project)]
+    selection = [] if project.resolve() == find_project() else ["--project", str(project)]
     command = address_command(shlex.join(["talos-stacks", "kubeconfig", *selection]))
     return f"To use the cluster with kubectl, run: {command}"
 
