@@ -171,7 +171,6 @@ WARNINGS: tuple[ChangeRule[Finding], ...] = (
     ChangeRule(kubernetes_version.check_schematic_kept),
     ChangeRule(kubernetes_version.check_own_installers),
     ChangeRule(network.check_endpoint),
-    ChangeRule(network.check_excluded_endpoint),
     ChangeRule(disks.check_repaired_selectors),
     ChangeRule(disks.check_restored_values),
     ChangeRule(secrets.check_new_issuer),

@@ -32,7 +32,6 @@ _NO_PUBLIC_SOURCE = (
 )
 _TALOS_NAMES = ("machine", "certSANs")
 _API_SERVER_NAMES = ("cluster", "apiServer", "certSANs")
-_ETCD_SUBNETS = ("cluster", "etcd", "advertisedSubnets")
 
 
 def check_addresses(change: StackChange) -> Iterator[Finding]:
@@ -267,24 +266,6 @@ def check_endpoint(change: StackChange) -> Iterator[Finding]:
         if final and old not in ("", new, final.configuration.endpoint):
             message = f"is not the endpoint in the kubeconfig output ({old}), which this update changes"
             yield Finding.at(("endpoint",), new, message, "export it again afterward, because copies keep the old one")
-
-
-def check_excluded_endpoint(change: StackChange) -> Iterator[Finding]:
-    """Warn before the reboots that keep etcd off the endpoint's address. An external load balancer needs none."""
-    address = change.topology.unexplained_endpoint
-    if address is None:
-        return
-    exclusion = f"!{address}/{address.max_prefixlen}"
-    for old, node in change.existing_nodes:
-        final = change.render(node) if node.is_controlplane else None
-        if final is None:
-            continue
-        before, after = (config.find(*_ETCD_SUBNETS) or () for config in (old.configuration, final.configuration))
-        if exclusion in after and exclusion not in before:
-            message = "may move between nodes, so this update keeps etcd off it, which reboots the control plane nodes"
-            hint = "if another machine holds the address, list it in apiServer.loadBalancers to avoid that"
-            yield Finding.at(("endpoint",), change.topology.endpoint.url, message, hint)
-            return
 
 
 def check_firewall_lockout(topology: Topology) -> list[str]:

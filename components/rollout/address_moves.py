@@ -26,7 +26,7 @@ from talos_stacks.lifecycle.rollout.operation import NodeOperation
 from talos_stacks.lifecycle.rollout.plan import StepKind
 from talos_stacks.lifecycle.rollout.scheduler import NodeChange
 from talos_stacks.machineconfig.firewall import RULE_KIND, RuleSet, with_sources
-from talos_stacks.machineconfig.network_changes import with_endpoint
+from talos_stacks.machineconfig.network_changes import has_static_address, with_endpoint, with_etcd_allowed_at
 from talos_stacks.machinery import parse_configuration
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.state.deployed import DeployedState
@@ -77,6 +77,7 @@ class AddressMoves(LocatedNodes):
                 await self._check_drains(moves)
             await self._clear_obstacles({move.node.name for move in moves})
             await self._open_firewalls(moves)
+            await self._allow_etcd_at_leases(moves)
             for move in await self._in_order(moves):
                 await self._move(move, [other for other in moves if other != move and not self._has_started(other)])
             if self._node_gates:
@@ -177,6 +178,15 @@ class AddressMoves(LocatedNodes):
 
         firewalled = [name for name, node in self._state.nodes.items() if node.configuration.of_kind(RULE_KIND)]
         await asyncio.gather(*map(admit, firewalled))
+
+    async def _allow_etcd_at_leases(self, moves: Sequence[Move]) -> None:
+        """A node with DHCP boots at its new address with its old config, which gives etcd only the old one."""
+        for move in moves:
+            name, address = move.node.name, move.new.address
+            is_static = has_static_address(self._state.nodes[name].configuration, move.old_address)
+            if move.node.is_controlplane and not is_static:
+                extend = partial(with_etcd_allowed_at, address=address)
+                await self._amend(name, Amendment(f"the address {address} for etcd", extend, extend))
 
     def _config_for(self, move: Move, pending: Sequence[Move]) -> str:
         """Return the desired config, whose firewall still admits the nodes that have yet to move or to leave."""

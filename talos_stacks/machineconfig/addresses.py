@@ -3,6 +3,7 @@
 An invalid one is None. It is either the placeholder of a secret, or an error that Talos's validation reports.
 """
 
+from collections.abc import Iterable
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network, ip_interface
 
@@ -21,6 +22,14 @@ def parse_network(value: object) -> IPv4Network | IPv6Network | None:
     """Parse a network and drop its host bits."""
     interface = parse_interface(value)
     return interface.network if interface else None
+
+
+def matches_subnets(address: IPv4Address | IPv6Address, subnets: Iterable[str]) -> bool:
+    """Return whether Talos's filters select an address. A subnet that starts with "!" is an exclusion."""
+    parsed = [(subnet.startswith("!"), parse_network(subnet.removeprefix("!"))) for subnet in subnets]
+    included = [address in network for is_exclusion, network in parsed if network and not is_exclusion]
+    excluded = [address in network for is_exclusion, network in parsed if network and is_exclusion]
+    return (not included or any(included)) and not any(excluded)
 
 
 @lru_cache(maxsize=4096)

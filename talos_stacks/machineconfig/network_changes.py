@@ -2,11 +2,12 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from ipaddress import ip_network
+from ipaddress import ip_address, ip_network
 from typing import Any
 
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import join_names
+from talos_stacks.machineconfig.addresses import matches_subnets
 from talos_stacks.machineconfig.contracts.meaning import in_same_format
 from talos_stacks.machineconfig.diff import Change, compare
 from talos_stacks.machineconfig.firewall import RULE_KIND
@@ -158,19 +159,33 @@ def with_etcd_at(config: Configuration, addresses: Sequence[str]) -> Configurati
     Talos advertises only what the node has, so an address that no link has goes on the loopback link. That adds no
     route, and keeps the connections of a running etcd, which listens on the address that it started with.
     """
+    extended = _with_etcd_subnets(config, addresses)
+    main = next(document for document in extended.documents if document.kind == V1ALPHA1_KIND).values
+    for address in addresses:
+        if not has_static_address(config, address):
+            _add_to_loopback(extended.documents, main["machine"], str(ip_network(address)))
+    return extended
+
+
+def with_etcd_allowed_at(config: Configuration, address: str) -> Configuration:
+    """Return a config with which etcd also starts at an address, once the node has it. That restarts nothing."""
+    filters = (config.find("cluster", "etcd", key) or () for key in ("advertisedSubnets", "listenSubnets"))
+    if all(matches_subnets(ip_address(address), subnets) for subnets in filters):
+        return config
+    return _with_etcd_subnets(config, [address])
+
+
+def _with_etcd_subnets(config: Configuration, addresses: Sequence[str]) -> Configuration:
     documents = [document.copy() for document in config.documents]
     main = next(document for document in documents if document.kind == V1ALPHA1_KIND).values
-    prefixes = {address: str(ip_network(address)) for address in addresses}
+    prefixes = [str(ip_network(address)) for address in addresses]
     members = [document.values for document in documents if document.kind == "EtcdMemberConfig"]
     etcd = members[0] if members else main["cluster"]["etcd"]
     if subnet := etcd.pop("subnet", None):
         etcd["advertisedSubnets"] = [subnet]
-    etcd["advertisedSubnets"] = [*(etcd.get("advertisedSubnets") or ()), *prefixes.values()]
+    etcd["advertisedSubnets"] = [*(etcd.get("advertisedSubnets") or ()), *prefixes]
     if etcd.get("listenSubnets"):
-        etcd["listenSubnets"] += prefixes.values()
-    for address, prefix in prefixes.items():
-        if not has_static_address(config, address):
-            _add_to_loopback(documents, main["machine"], prefix)
+        etcd["listenSubnets"] += prefixes
     return replace(config, documents=tuple(documents))
 
 

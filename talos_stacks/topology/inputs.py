@@ -302,9 +302,9 @@ class ClusterNetworkArgs(_SiteArgs):
     """Cluster-wide network settings. A zone can override the gateway, DNS, NTP, proxy and registry mirrors."""
 
     nodes: Input[str] | Sequence[Input[str]]
-    """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses
-    from these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may
-    take from any network, and turns on `exactAddresses`."""
+    """The network that the node addresses are in, or a list of networks. The kubelet uses only addresses from these
+    networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may take from
+    any network, and turns on `exactAddresses`."""
     vip: Input[str] | Sequence[Input[str]] | None = None
     """A virtual IP that the control plane nodes share for the Kubernetes API, never for the Talos API. It moves by
     ARP, or through the API of a `platform.talosPlatform` that has one. For dual-stack, list one IPv4 and one IPv6
@@ -330,8 +330,8 @@ class ClusterNetworkArgs(_SiteArgs):
     discovery: bool | None = None
     """Let nodes find each other through the hosted Talos discovery service."""
     exact_addresses: bool | None = field(default=None, metadata={"key": "exactAddresses"})
-    """Let the kubelet and etcd use only each node's own `address`, and no other in `nodes`. Set it if a program such
-    as kube-vip adds addresses to the nodes' links. A change reboots the control plane nodes, one at a time."""
+    """Let the kubelet use only each node's own `address`, as etcd always does, and no other in `nodes`. Set it if a
+    program such as kube-vip adds addresses to the nodes' links. A change restarts the kubelets."""
 
 
 @dataclass(frozen=True, kw_only=True)

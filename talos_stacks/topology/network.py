@@ -230,7 +230,7 @@ class ClusterNetwork(Site):
     nodes: Annotated[tuple[AnyNetwork, ...], OneOrMany(), OutputKind.NODE_NETWORK, NO_REVIEW, Affects.LINKS] = Field(
         min_length=1, examples=["192.168.1.0/24"]
     )
-    """The network that the node addresses are in, or a list of networks. The kubelet and etcd use only addresses from
+    """The network that the node addresses are in, or a list of networks. The kubelet uses only addresses from
     these networks. With `platform.talosPlatform`, `auto` stands for the nodes' own addresses, which a cloud may take
     from any network, and turns on `exactAddresses`."""
     vip_given: Annotated[Addresses | None, ADDRESS, NO_REVIEW, Affects.ENDPOINT] = Field(default=None, alias="vip")
@@ -262,8 +262,8 @@ class ClusterNetwork(Site):
     discovery: Annotated[Flag, NO_REVIEW, Affects.OUTSIDE_SERVICES] = True
     """Let nodes find each other through the hosted Talos discovery service."""
     exact_addresses: Annotated[Flag, NO_REVIEW, Affects.ADDRESS_FILTERS] = False
-    """Let the kubelet and etcd use only each node's own `address`, and no other in `nodes`. Set it if a program such
-    as kube-vip adds addresses to the nodes' links. A change reboots the control plane nodes, one at a time."""
+    """Let the kubelet use only each node's own `address`, as etcd always does, and no other in `nodes`. Set it if a
+    program such as kube-vip adds addresses to the nodes' links. A change restarts the kubelets."""
 
     @property
     def vips(self) -> tuple[IPv4Address | IPv6Address, ...]:

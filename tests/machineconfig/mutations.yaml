@@ -745,7 +745,7 @@
 - rule: etcd-subnets
   line: >-
     patches/controlplane/70-x.yaml:3 (cp1): EtcdMemberConfig:advertisedSubnets leaves etcd without an address:
-    192.168.1.0/24, !192.168.1.120/32, !192.168.1.121/32 does not match 192.168.1.121; include the node's network
+    192.168.1.121/32, !192.168.1.121/32 does not match 192.168.1.121; include the node's network
     192.168.1.0/24, and do not exclude 192.168.1.121 [etcd-subnets]
   files:
     controlplane/70-x.yaml: |

@@ -374,6 +374,8 @@ etcd-subnets:
   - fields: "cluster: {etcd: {listenSubnets: [10.77.0.0/24]}}"
 etcd-second-network:
   - fields: "cluster: {etcd: {advertisedSubnets: [10.77.0.0/24]}}"
+etcd-other-addresses:
+  - fields: "cluster: {etcd: {advertisedSubnets: [0.0.0.0/0]}}"
 unapplied-etcd:
   - fields: "cluster: {etcd: {advertisedSubnets: {$patch: delete}}}"
 worker-etcd:

@@ -25,7 +25,7 @@ pytestmark = pytest.mark.slow
 
 TESTED_ELSEWHERE = {
     "firewall-node-ports",
-    "floating-endpoint",
+    *("etcd-other-addresses", "floating-endpoint"),
     *("address-behind-nat", "platform-vip"),
     *("open-port-forwards", "open-security-groups"),
     *("disk-name", "disk-twice", "etcd-second-network", "grub-only-arguments", "unusable-address"),

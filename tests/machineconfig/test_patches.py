@@ -47,10 +47,10 @@ def test_bare_metal_without_an_interface_name_is_left_unconfigured(versions) -> 
 
 
 @IN_BOTH_FORMS
-def test_kubelet_and_etcd_subnets_exclude_the_vip(versions) -> None:
+def test_kubelet_subnets_exclude_the_vip_and_etcd_gets_only_the_address(versions) -> None:
     subnets, topology = ["192.168.1.0/24", "!192.168.1.120/32"], stack(versions=versions)
     assert setting(topology, "w1", "machine.kubelet.nodeIP.validSubnets") == subnets
-    assert setting(topology, "cp1", "cluster.etcd.advertisedSubnets") == subnets
+    assert setting(topology, "cp1", "cluster.etcd.advertisedSubnets") == ["192.168.1.121/32"]
     assert setting(topology, "w1", "cluster.etcd") is None
 
 

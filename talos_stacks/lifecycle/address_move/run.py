@@ -330,7 +330,7 @@ class NodeMove:
         if any(address.startswith(f"{old}/") for _, address in await read_addresses(client)):
             warn(
                 self._report,
-                f"{label(machine)}: also still has {old}, which etcd and the kubelet may go on using; remove it from"
+                f"{label(machine)}: also still has {old}, which the kubelet may go on using; remove it from"
                 " the patch, the `ip=` kernel argument or the cloud-init data that sets it, and reboot the node",
             )
             return None

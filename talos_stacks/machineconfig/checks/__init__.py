@@ -183,6 +183,7 @@ FINAL_CHECKS: tuple[Check[FinalConfig], ...] = (
     Check("kubelet-subnets", final.check_kubelet_subnets),
     Check("etcd-subnets", final.check_etcd_subnets),
     Check("etcd-second-network", final.check_etcd_second_network, warning=True, ignores_placeholders=True),
+    Check("etcd-other-addresses", final.check_etcd_other_addresses, warning=True, ignores_placeholders=True),
     Check("floating-endpoint", final.check_floating_endpoint, warning=True),
     Check("message-size", final.check_message_size),
     Check("tpm-key", secrets.check_tpm_keys),

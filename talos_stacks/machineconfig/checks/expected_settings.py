@@ -393,9 +393,6 @@ def _etcd(facts: NodeFacts) -> Iterator[Setting]:
     if facts.node.is_controlplane:  # the etcd-subnets check verifies which address they select
         form = _field("cluster.etcd.advertisedSubnets", bool)
         yield _setting("network.nodes", "controlplane/50-etcd", form, is_implied=True)
-        if facts.topology.network.exact_addresses:
-            form = _field("cluster.etcd.advertisedSubnets", _selects_only(facts.node_subnets))
-            yield _setting("network.exactAddresses", "controlplane/50-etcd", form)
 
 
 def _manifests(facts: NodeFacts) -> Iterator[Setting]:

@@ -5,11 +5,11 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 from talos_stacks.core.ports import KUBERNETES_API_PORT
 from talos_stacks.findings import NOTHING, Finding
-from talos_stacks.machineconfig.addresses import parse_network
+from talos_stacks.machineconfig.addresses import matches_subnets, parse_network
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.link_settings import link_settings
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path, leaves
-from talos_stacks.machinery.releases.talos_features import adds_endpoint_san
+from talos_stacks.machinery.releases.talos_features import adds_endpoint_san, restarts_etcd_to_apply
 from talos_stacks.topology.types import is_domain, is_host
 
 _SANS = ("cluster", "apiServer", "certSANs")
@@ -138,6 +138,24 @@ def check_etcd_second_network(final: FinalConfig) -> Iterator[Finding]:
             yield final.finding(message, hint, path=(*_ADVERTISED, index), value=subnet)
 
 
+def check_etcd_other_addresses(final: FinalConfig) -> Iterator[Finding]:
+    """Warn when a patch lets etcd listen on other addresses of the node's network, because Talos restarts it for each.
+
+    From 1.15 on, that happens on any member that gains or loses one, such as the address of a Service
+    (controllers/etcd/spec.go and service.go).
+    """
+    if not final.node.is_controlplane or not restarts_etcd_to_apply(final.configuration.release):
+        return
+    address = final.node.address
+    path = _LISTEN if final.find(*_LISTEN) else _ADVERTISED
+    for index, subnet in enumerate(map(str, final.find(*path) or ())):
+        network = parse_network(subnet)
+        if network and address in network and network.num_addresses > 1:
+            message = f"etcd restarts without a quorum check whenever the node gains or loses an address in {subnet}"
+            hint = "remove it, so that etcd uses only the node's own address, or waive this if no address moves there"
+            yield final.finding(message, hint, path=(*path, index), value=subnet)
+
+
 def check_floating_endpoint(final: FinalConfig) -> Iterator[Finding]:
     """Warn when the kubelet or etcd may pick the endpoint's address, and the stack file does not say what holds it."""
     address = final.topology.unexplained_endpoint if final.node.is_controlplane else None
@@ -227,13 +245,6 @@ def _responsible_subnet(address: _Address, subnets: Iterable[str], prefix: str) 
         (subnet for subnet in candidates if matches_subnets(address, [subnet.removeprefix("!")])),
         candidates[0] if candidates else "",
     )
-
-
-def matches_subnets(address: _Address, subnets: Iterable[str]) -> bool:
-    parsed = [(subnet.startswith("!"), parse_network(subnet.removeprefix("!"))) for subnet in subnets]
-    included = [address in network for is_exclusion, network in parsed if network and not is_exclusion]
-    excluded = [address in network for is_exclusion, network in parsed if network and is_exclusion]
-    return (not included or any(included)) and not any(excluded)
 
 
 def _normalize_sans(values: Iterable[object] | None) -> set[str]:

@@ -54,6 +54,7 @@ REMOVED_BY_IMPORT = "removed-by-import"
 _RELAXED = (
     *("address-of-pods", "address-twice", "firewall-locks-out", "node-mask", "static-pod-twice"),
     *("control-plane-only", "document-twice", "vip", "vlan-mtu", "open-security-groups", "open-port-forwards"),
+    "unapplied-etcd",
 )
 """Other checks that apply, or once applied, to working configs. An unused waiver causes only a warning."""
 _HARMLESS_CHECKS = (

@@ -205,10 +205,7 @@ class NodeFacts:
 
     @property
     def node_subnets(self) -> tuple[str, ...]:
-        """The subnets from which etcd picks the node's primary address.
-
-        etcd uses only this address, so a node can get a second one later without having to rejoin.
-        """
+        """The subnets that select the node's primary address. Users' copies of earlier built-in patches read them."""
         return self._subnet_filters(self.node.address)
 
     @property

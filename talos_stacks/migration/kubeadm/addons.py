@@ -69,7 +69,7 @@ def convert_kube_vip(existing: SourceCluster, out: ConversionBuilder) -> None:
         _convert_api_address(instance, out)
         if not instance.is_needed_on_talos:
             continue
-        note = "kube-vip adds addresses to the nodes' links. The kubelet and etcd must not use them."
+        note = "kube-vip adds addresses to the nodes' links. The kubelet must not use them."
         out.stack["network"]["exactAddresses"] = Commented(True, (note,))
         for variable, link in instance.required_links.items():
             why = f"kube-vip exits on a Talos node that has no link with the name in {variable}; {LINK_HINT}"

@@ -9,8 +9,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from talos_stacks.findings import Finding, Location, join_names, show
-from talos_stacks.machineconfig.addresses import parse_interface
-from talos_stacks.machineconfig.checks.final import matches_subnets
+from talos_stacks.machineconfig.addresses import matches_subnets, parse_interface
 from talos_stacks.machineconfig.link_settings import LinkSettings, link_settings
 from talos_stacks.machineconfig.paths import format_config_path, locate_field, values_by_title
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic

@@ -121,15 +121,21 @@ async def test_move_without_a_trial_reboots_into_the_address(site):
     assert site.steps("cp1") == [step for step in MOVE if step != "TRY"]
 
 
-async def test_node_with_dhcp_is_followed_once_it_has_the_address(site):
+@pytest.mark.parametrize("is_announced", [True, False], ids=["update first", "lease first"])
+async def test_node_with_dhcp_is_followed_once_it_has_the_address(site, is_announced):
     site.cluster["network"] = {"nodes": address("0/24")}
-    machine = site.deploy(ONLY_NODE)["cp1"]
-    with pytest.raises(OperationError, match="in your DHCP server"):
-        await site.move(cp1=31)
-    assert site.steps("cp1") == []
+    memory = site.deploy(ONLY_NODE)
+    machine, known = memory["cp1"], []
+    if is_announced:
+        with pytest.raises(OperationError, match="in your DHCP server"):
+            await site.move(cp1=31)
+        assert machine.settings.find("cluster", "etcd", "advertisedSubnets") == [address("11/32"), address("31/32")]
     machine.address = address(31)
     machine.boot()
+    memory.before("Reboot cp1", lambda: known.extend(machine.settings.find("cluster", "etcd", "advertisedSubnets")))
     await site.move(cp1=31)
+    assert address("31/32") in known, "the quorum check and the drain need its etcd"
+    assert site.steps("cp1").count("NO_REBOOT") == 1
     assert machine.peer_addresses == [address(31)] and machine.config == site.render()[1]["cp1"]
 
 

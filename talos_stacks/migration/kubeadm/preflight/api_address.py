@@ -54,7 +54,7 @@ def _check_node_addresses(topology: Topology | None, instance: KubeVip) -> Itera
         return
     is_excluded = all(instance.api_address in map(str, topology.floating_addresses(node)) for node in _nodes(topology))
     if instance.serves_services or (instance.api_address and not is_excluded):
-        message = "adds addresses to the links of the Talos nodes, where the kubelet and etcd may pick them"
+        message = "adds addresses to the links of the Talos nodes, where the kubelet may pick them"
         hint = "set network.exactAddresses to true in the stack file"
         yield blocker(location_of(instance.source), message, hint, name_of(instance.source))
 

@@ -21,7 +21,7 @@ _EXAMPLE_NETWORK = "192.0.2.1/32"
 def with_automatic_networks(cluster: Any) -> Any:
     """Return a raw cluster with one network for each node address, in place of ``auto``.
 
-    The kubelet and etcd then select only the node's own address. Otherwise, each new node would reboot the others.
+    The kubelet then selects only the node's own address. Otherwise, each new node would restart the other kubelets.
     """
     match cluster:
         case {"network": {"nodes": "auto"} as network, "platform": {"talosPlatform": name}} if name != METAL:

@@ -265,8 +265,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
 advertisedSubnets:
-    - 192.168.1.0/24
-    - '!192.168.1.120/32'
+    - 192.168.1.121/32
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

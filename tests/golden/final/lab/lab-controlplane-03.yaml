@@ -220,8 +220,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
 advertisedSubnets:
-    - 127.0.10.0/24
-    - '!127.0.10.5/32'
+    - 127.0.10.13/32
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

@@ -111,8 +111,7 @@ cluster:
             crt: <certs.etcd.crt>
             key: <certs.etcd.key>
         advertisedSubnets:
-            - 192.168.1.0/24
-            - '!192.168.1.120/32'
+            - 192.168.1.121/32
 ---
 apiVersion: v1alpha1
 kind: HostnameConfig

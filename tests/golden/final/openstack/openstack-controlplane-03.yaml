@@ -223,8 +223,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
 advertisedSubnets:
-    - 10.20.0.0/24
-    - '!10.20.0.5/32'
+    - 10.20.0.13/32
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

@@ -230,9 +230,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
 advertisedSubnets:
-    - 10.10.1.0/24
-    - 10.10.2.0/24
-    - 10.10.3.0/24
+    - 10.10.1.11/32
 ---
 apiVersion: v1alpha1
 kind: LinkAliasConfig

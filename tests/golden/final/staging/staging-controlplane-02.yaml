@@ -317,7 +317,7 @@ issuingCA:
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
 advertisedSubnets:
-    - 172.16.20.0/24
+    - 172.16.20.12/32
 ---
 apiVersion: v1alpha1
 kind: LinkConfig

@@ -98,7 +98,7 @@ cluster:
             crt: <certs.etcd.crt>
             key: <certs.etcd.key>
         advertisedSubnets:
-            - 10.30.0.0/24
+            - 10.30.0.32/32
     coreDNS:
         disabled: true
 ---

@@ -57,7 +57,7 @@ enabled: true
 # patches/controlplane/50-etcd.yaml.j2
 cluster:
   etcd:
-    advertisedSubnets: ["192.168.1.0/24", "!192.168.1.120/32"]
+    advertisedSubnets: ["192.168.1.121/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

@@ -79,7 +79,7 @@ url: https://github.com/kubernetes-sigs/metrics-server/releases/download/v0.9.1/
 # patches/controlplane/50-etcd.yaml.j2
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
-advertisedSubnets: ["192.168.1.0/24", "!192.168.1.120/32"]
+advertisedSubnets: ["192.168.1.121/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

@@ -56,7 +56,7 @@ enabled: true
 # patches/controlplane/50-etcd.yaml.j2
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
-advertisedSubnets: ["127.0.10.0/24", "!127.0.10.5/32"]
+advertisedSubnets: ["127.0.10.13/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

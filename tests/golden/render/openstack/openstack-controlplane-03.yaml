@@ -64,7 +64,7 @@ enabled: true
 # patches/controlplane/50-etcd.yaml.j2
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
-advertisedSubnets: ["10.20.0.0/24", "!10.20.0.5/32"]
+advertisedSubnets: ["10.20.0.13/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

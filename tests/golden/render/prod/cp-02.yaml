@@ -228,7 +228,7 @@ url: https://github.com/kubernetes-sigs/metrics-server/releases/download/v0.9.1/
 # patches/controlplane/50-etcd.yaml.j2
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
-advertisedSubnets: ["10.10.1.0/24", "10.10.2.0/24", "10.10.3.0/24"]
+advertisedSubnets: ["10.10.2.11/32"]
 ---
 # patches/controlplane/55-oidc.yaml.j2
 apiVersion: v1alpha1

@@ -132,7 +132,7 @@ enabled: true
 # patches/controlplane/50-etcd.yaml.j2
 apiVersion: v1alpha1
 kind: EtcdMemberConfig
-advertisedSubnets: ["172.16.20.0/24"]
+advertisedSubnets: ["172.16.20.13/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 apiVersion: v1alpha1

@@ -65,7 +65,7 @@ cluster:
 # patches/controlplane/50-etcd.yaml.j2
 cluster:
   etcd:
-    advertisedSubnets: ["10.30.0.0/24"]
+    advertisedSubnets: ["10.30.0.32/32"]
 ---
 # patches/controlplane/60-certificates.yaml.j2
 cluster:
