@@ -57,7 +57,17 @@ def assert_renders_released_configs(project, stack):
     for documents in current.values() if stack == "prod" and "cilium-hubble" not in str(released) else ():
         # The upgrade notes name this rule, which admits pods to Hubble.
         documents[:] = [document for document in documents if document.get("name") != "cilium-hubble"]
+    for documents in released.values() if stack == "mine" else ():
+        # The upgrade notes name this change. The other projects have their own copy of the built-in patch.
+        narrow_etcd_subnets(documents)
     assert current == released
+
+
+def narrow_etcd_subnets(documents):
+    address = documents[0]["machine"]["certSANs"][0]
+    for section in (documents[0]["cluster"].get("etcd", {}), *documents):
+        if "advertisedSubnets" in section:
+            section["advertisedSubnets"] = [f"{address}/32"]
 
 
 @pytest.mark.parametrize(("release", "stack"), STACKS)

@@ -5,6 +5,7 @@ tests/e2e/test_released_state.py takes these states through Pulumi itself.
 
 import pytest
 
+from talos_stacks.machineconfig.built_in import built_in_patches
 from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, RELEASES, stored_stacks, unpack
 from tests.compatibility.replay import preview
 from tests.components.offline import no_network as no_network
@@ -40,6 +41,15 @@ def changes(stored, stack):
 @pytest.mark.parametrize(("release", "stack"), STATES)
 def test_stored_stack_has_only_the_known_changes(release, stack, tmp_path):
     assert changes(unpack(release, tmp_path), stack) == EXPECTED.get((release, stack), set())
+
+
+def test_current_etcd_patch_changes_only_the_configs_of_the_control_plane_nodes(tmp_path):
+    """The stored projects have copies of the built-in patches, which other projects get from the package."""
+    source = "controlplane/50-etcd.yaml.j2"
+    (unpack(RELEASES[-1], tmp_path) / "project/patches" / source).write_bytes(built_in_patches()[source].read_bytes())
+    steps = {kind_and_name(urn): step for urn, step in preview(tmp_path, "lab").items()}
+    applies = (f"ConfigurationApply lab-controlplane-0{number}" for number in (1, 2, 3))
+    assert steps == dict.fromkeys(applies, "update endpoint machineConfigurationInput")
 
 
 def test_changed_stack_file_has_steps(tmp_path):
