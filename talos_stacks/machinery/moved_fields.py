@@ -4,6 +4,7 @@
 converts patches by it. Source: the bridges in Talos v1.15.0, pkg/machinery/config/types/v1alpha1.
 """
 
+import posixpath
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
@@ -436,3 +437,9 @@ MOVED_FLAGS = {
     "proxy": {"": "config in a KubeProxyConfig: kube-proxy ignores most flags once it has a config file"},
 }
 """What replaces the ``extraArgs`` that have a setting of their own, by component and first matching prefix."""
+
+
+def is_user_volume_mount(source: str, destination: str) -> bool:
+    """Return whether a kubelet mount only repeats a path under /var/mnt, which the kubelet sees from Talos 1.14 on."""
+    source = posixpath.normpath(source)
+    return source == posixpath.normpath(destination) and f"{source}/".startswith("/var/mnt/")

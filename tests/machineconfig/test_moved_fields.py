@@ -375,3 +375,11 @@ def test_followed_advice_for_an_older_contract_keeps_the_setting(tmp_path, kind,
     hint = advice(document(kind, **named, **{key: value}), versions=versions)
     documents, keys = follow(hint, value)
     assert has(config_of(tmp_path, documents, versions=versions, **keys), expected)
+
+
+def test_kubelet_mount_outside_the_user_volumes_is_not_called_unnecessary() -> None:
+    def mounting(*paths: str) -> str:
+        return advice(nested("machine.kubelet.extraMounts", [{"source": it, "destination": it} for it in paths]))
+
+    assert "already sees" in mounting("/var/mnt/a")
+    assert "kubelet-document" in mounting("/var/mnt/a", "/var/local") and "already sees" not in mounting("/var/local")

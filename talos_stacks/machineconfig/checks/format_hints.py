@@ -15,6 +15,7 @@ from talos_stacks.machinery.moved_fields import (
     MOVED_FLAGS,
     SIGNING_ALGORITHMS,
     MovedField,
+    is_user_volume_mount,
 )
 from talos_stacks.machinery.yaml.booleans import parse_boolean
 
@@ -83,7 +84,18 @@ def _is_on(entry: Entry | None) -> bool:
     return entry is not None and bool(entry.keys or parse_boolean(entry.text))
 
 
+def _kubelet_mounts(row: MovedField, entry: Entry) -> str:
+    """Only a mount of a user volume at its own path is unnecessary."""
+    for mount in entry.retained_items:
+        source, destination = (value.text if (value := mount.get(key)) else "" for key in ("source", "destination"))
+        if not is_user_volume_mount(source, destination):
+            return f"use {row.manual}; or keep the mount, and add kubelet-document to versions.withoutDefaults"
+    return str(row.hint)
+
+
 def _advice(row: MovedField) -> Advice:
+    if row.convert == "kubelet-mount":
+        return partial(_kubelet_mounts, row)
     if row.hint:
         return row.hint if isinstance(row.hint, str) else _switch(*row.hint)
     if row.stack_key:

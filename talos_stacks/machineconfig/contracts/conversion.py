@@ -5,7 +5,6 @@ Covers Talos 1.10 to 1.15. ``MOVED_FIELDS`` says where each field goes, and name
 
 import base64
 import hashlib
-import posixpath
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ from talos_stacks.machineconfig.link_settings import KIND_BY_INTERFACE_KEY
 from talos_stacks.machineconfig.model import PATCH
 from talos_stacks.machineconfig.paths import all_at
 from talos_stacks.machineconfig.placeholder import has_placeholder
-from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField
+from talos_stacks.machinery.moved_fields import MOVED_FIELDS, MovedField, is_user_volume_mount
 from talos_stacks.machinery.releases.versions import Contract
 from talos_stacks.machinery.values import deep_copy, get
 from talos_stacks.machinery.yaml.booleans import parse_boolean
@@ -353,8 +352,7 @@ def _wipe(row: MovedField, wipes: Any, _: Path) -> list[Put]:
 def _kubelet_mount(row: MovedField, value: Any, _: Path) -> list[Put]:
     """Drop a mount of a user volume. From Talos 1.14, the kubelet sees everything under /var/mnt."""
     mount = _as_map(value, "source destination type options")
-    source = posixpath.normpath(_as_text(mount.get("source")))
-    if source != posixpath.normpath(_as_text(mount.get("destination"))) or not f"{source}/".startswith("/var/mnt/"):
+    if not is_user_volume_mount(_as_text(mount.get("source")), _as_text(mount.get("destination"))):
         raise NotMechanicalError
     return []
 
