@@ -20,10 +20,11 @@ from talos_stacks.machineconfig.pod_network import (
     NetworkPart,
     cilium_part,
     network_parts,
+    oldest_broken_cilium,
     part_of_objects,
 )
 from talos_stacks.machinery.releases.talos_features import has_manifest_inventory
-from talos_stacks.machinery.releases.versions import parse_tag
+from talos_stacks.machinery.releases.versions import Version, parse_tag
 from talos_stacks.state.deployed import AppliedConfig
 
 from .change import StackChange
@@ -140,6 +141,16 @@ def _closed_ports(change: StackChange, old: AppliedConfig, final: FinalConfig) -
     closed = Ingress(change.topology, final.node, after).closed_ports(before.cilium)
     dropped = [port for port in closed if port.protocol == "udp" and port not in after.node_ports]
     return [port for port in dropped if firewall.accepts(peer, port.number, port.protocol)]
+
+
+def find_broken_cilium(change: StackChange) -> Version | None:
+    """Return the version of the Cilium that runs while the nodes change, if it cannot start on Talos 1.15.
+
+    For a chart that another tool has taken over, the stack knows only the version in its files.
+    """
+    deployed = (part for old, _ in _changed_control_planes(change) for part in network_parts(old.configuration))
+    released = (part_of_objects((), name, objects) for name, objects in change.plan.bootstrap_objects.items())
+    return oldest_broken_cilium((*deployed, *released))
 
 
 def describe_cni_change(change: StackChange) -> Iterator[str]:

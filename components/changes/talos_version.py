@@ -13,12 +13,14 @@ from talos_stacks.machineconfig.built_in import is_built_in_path
 from talos_stacks.machineconfig.checks.boot_image import check_firmware
 from talos_stacks.machineconfig.checks.node_patches import NodePatches
 from talos_stacks.machineconfig.checks.waivers import is_waived
+from talos_stacks.machineconfig.cilium_version import describe_upgrade
 from talos_stacks.machineconfig.contracts.meaning import has_older_format
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.layers import layer_folders
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, values_by_title
 from talos_stacks.machineconfig.placeholder import finding_with_markers
 from talos_stacks.machineconfig.schematic import FactoryInstaller
+from talos_stacks.machineconfig.user_files import find_missing_files
 from talos_stacks.machineconfig.version_changes.table import INSECURE_MOUNT, VERSION_CHANGES, VersionChange
 from talos_stacks.machinery import ConfigError, parse_configuration, validate
 from talos_stacks.machinery.documents import Document
@@ -37,6 +39,7 @@ from talos_stacks.topology.platforms import validation_mode
 
 from ..runtime.messages import PlanNote, api_outage_suffix, name_list, node_list
 from .change import StackChange
+from .cni import find_broken_cilium
 
 _CONTRACT = ("versions", "contract")
 _MANUAL = "docs/reference/talos-changes.md"
@@ -116,10 +119,11 @@ def check_config_at_boot(change: StackChange) -> Iterator[Finding]:
 def _rejected_settings(text: str, talos: str, mode: str) -> set[str]:
     """Return only the locations, because Talos's messages can quote a secret."""
     try:
-        validate(parse_configuration(text, talos), mode)
+        config = parse_configuration(text, talos)
+        validate(config, mode)
     except ConfigError as error:
         return {str(ConfigPath(problem.document or MAIN, problem.path)) for problem in error.problems}
-    return set()
+    return {str(ConfigPath(MAIN, ("machine", "files", index, "op"))) for index, _ in find_missing_files(config)}
 
 
 def check_kubernetes_support(change: StackChange) -> Iterator[Finding]:
@@ -394,11 +398,16 @@ def _cases(change: StackChange, node: Node, talos: Contract, row: VersionChange)
 
 def _applies(change: StackChange, row: VersionChange, final: FinalConfig) -> bool:
     may_have_pod = bool(_evidence(change, row))
-    return (row.applies(final) and may_have_pod) if row.needs_pod else (row.applies(final) or may_have_pod)
+    if row.needs_pod or row.needs_broken_cilium:
+        return row.applies(final) and may_have_pod
+    return row.applies(final) or may_have_pod
 
 
 def _evidence(change: StackChange, row: VersionChange) -> str:
-    """Name the pods that mount a path of the row, or say that they are unknown. Without any, return ""."""
+    """Name the pods that the row is about, or say that they are unknown. Without any, return ""."""
+    if row.needs_broken_cilium:
+        broken = find_broken_cilium(change)
+        return f" ({describe_upgrade(broken)})" if broken else ""
     mounted = change.observed.host_paths
     if not row.host_paths:
         return ""

@@ -11,9 +11,11 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.cilium import CONFIG_MAP, CiliumSettings
+from talos_stacks.machineconfig.cilium_version import find_broken_agent
 from talos_stacks.machineconfig.model import Patch
 from talos_stacks.machineconfig.placeholder import has_placeholder
 from talos_stacks.machinery import Configuration
+from talos_stacks.machinery.releases.versions import Version
 from talos_stacks.machinery.values import get
 from talos_stacks.topology import Node, Topology
 lazy from talos_stacks.clients.kubernetes.addons import is_calico_installation, is_cni
@@ -36,7 +38,7 @@ _CNIS = {
 }
 _NAME = re.compile(rf"(?:kube-)?({'|'.join(_CNIS)})(?:-(?:agent|cni|ds|node|etcd|typha|vxlan|v?[0-9.]+))?")
 """The usual names of a CNI's DaemonSet, release and manifest file."""
-_MAY_MATTER = re.compile(rf"DaemonSet|operator\.tigera\.io|{CONFIG_MAP}")
+_MAY_MATTER = re.compile(rf"DaemonSet|operator\.tigera\.io|{CONFIG_MAP}|chart\W+cilium")
 """Other manifests are not parsed, because a chart can have megabytes of CRDs."""
 _INLINE = ("cluster", "inlineManifests")
 _CNI_URLS = ("cluster", "network", "cni", "urls")
@@ -60,6 +62,8 @@ class NetworkPart:
     """Whether a placeholder may hide what the manifest installs."""
     cilium: CiliumSettings | None = None
     """The settings, if the manifest has cilium-config."""
+    broken_cilium: Version | None = None
+    """The version, if the manifest has a Cilium agent that cannot start on Talos 1.15."""
 
 
 def network_parts(config: Configuration) -> list[NetworkPart]:
@@ -80,6 +84,10 @@ def cilium_part(config: Configuration) -> NetworkPart | None:
     return next((part for part in reversed(network_parts(config)) if part.cilium), None)
 
 
+def oldest_broken_cilium(parts: Iterable[NetworkPart]) -> Version | None:
+    return min((part.broken_cilium for part in parts if part.broken_cilium), default=None)
+
+
 def part_of_objects(path: Path, manifest: str, objects: _Objects) -> NetworkPart:
     cni, service_proxy = _classify(manifest, objects)
     cilium = CiliumSettings.first_in(objects)
@@ -87,7 +95,7 @@ def part_of_objects(path: Path, manifest: str, objects: _Objects) -> NetworkPart
         cni = ""
     if cilium and cilium.replaces_kube_proxy:
         service_proxy = "Cilium's kube-proxy replacement"
-    return NetworkPart(path, manifest, cni, service_proxy, cilium=cilium)
+    return NetworkPart(path, manifest, cni, service_proxy, cilium=cilium, broken_cilium=find_broken_agent(objects))
 
 
 def _external_parts(config: Configuration) -> Iterator[NetworkPart]:

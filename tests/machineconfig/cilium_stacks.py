@@ -28,6 +28,16 @@ def cilium_config(**settings):
     }
 
 
+def cilium_agent(image, container="cilium-agent", **labels):
+    pod = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": container, "image": image}]}}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "DaemonSet",
+        "metadata": {"name": "cilium", "namespace": "kube-system", "labels": labels},
+        "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": pod},
+    }
+
+
 def plan_with_files(folder, raw, files):
     """Plan a stack in a new project below a folder. ``files`` are by their paths below patches/."""
     project = Path(tempfile.mkdtemp(dir=folder))

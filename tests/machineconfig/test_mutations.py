@@ -29,7 +29,7 @@ TESTED_ELSEWHERE = {
     *("address-behind-nat", "platform-vip"),
     *("open-port-forwards", "open-security-groups"),
     *("disk-name", "disk-twice", "etcd-second-network", "grub-only-arguments", "unusable-address"),
-    *("cilium-dns", "cilium-pod-network", "cilium-ports", "cilium-services"),
+    *("cilium-dns", "cilium-pod-network", "cilium-ports", "cilium-services", "cilium-version"),
     "ipvs-modules",
     "unlike-peers",
     *("kubeprism-readiness", "trustd-key-usage"),

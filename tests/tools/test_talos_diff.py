@@ -270,6 +270,10 @@ CHANGES = {
         ("pkg/machinery/config/merge/x.go", "keep", "drop"),
         "~ pkg/machinery/config/merge/x.go: merge  => machinery/merge.py",
     ),
+    "file in /etc": (
+        ("Dockerfile", "", "RUN touch /rootfs/etc/{pot,pan} /rootfs/usr/lid\n"),
+        "+ Dockerfile: +/etc/{pot,pan}  => machineconfig/user_files.py",
+    ),
     "settings": (
         ("hack/cri-plugin.part", "7", "8"),
         "~ hack/cri-plugin.part: -version = 7, +version = 8  => machineconfig/version_changes/table.py",

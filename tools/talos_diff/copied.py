@@ -1,5 +1,6 @@
 """Read the parts of Talos that we port, simulate or describe, but that no name in our source leads to."""
 
+import re
 from collections.abc import Iterator
 
 from tools.talos_diff.go import read_behavior
@@ -10,6 +11,7 @@ from tools.talos_diff.usage import Usage
 _CONFIG = "pkg/machinery/config/"
 _MACHINED = "internal/app/machined/pkg/"
 _VERSION_CHANGES = "machineconfig/version_changes/table.py"
+_ETC_PATH = re.compile(r"/rootfs(/\{?etc/\S*)")
 COPIED = {
     f"{_CONFIG}merge/*.go": ("machinery/merge.py",),
     f"{_CONFIG}configpatcher/*.go": ("machinery/patches.py",),
@@ -37,16 +39,19 @@ COPIED = {
     "hack/cri-containerd.toml": (_VERSION_CHANGES,),
     "hack/cri-plugin.part": (_VERSION_CHANGES,),
     "hack/modules-amd64.txt": (_VERSION_CHANGES,),
+    "Dockerfile": ("machineconfig/user_files.py",),
 }
 """Our files for each pattern of Talos's files."""
 
 
 def read_copied(tree: Tree, _: Usage) -> Iterator[Fact]:
-    """Yield the declarations of each Go file, and the lines of any other."""
+    """Yield the declarations of each Go file, the Dockerfile's paths in /etc, and the lines of any other file."""
     for pattern, ours in COPIED.items():
         for path, text in tree.files(pattern).items():
             if path.endswith(".go"):
                 parts = read_behavior(text)
+            elif path == "Dockerfile":
+                parts = dict.fromkeys(_ETC_PATH.findall(text), "")
             else:
                 lines = (line.strip() for line in text.splitlines())
                 parts = {line: "" for line in lines if line and not line.startswith("#")}

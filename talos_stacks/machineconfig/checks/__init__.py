@@ -275,6 +275,7 @@ STACK_CHECKS: tuple[Check[Sequence[FinalConfig]], ...] = (
     Check("kubeprism-readiness", control_plane_needs.check_kubeprism_readiness),
     Check(takeover.UNLIKE_PEERS, takeover.check_setup_of_peers, warning=True),
     Check(cni.PORTS, cni.check_cilium_ports, scope="cluster"),
+    Check("cilium-version", cni.check_cilium_version, scope="cluster"),
     Check(cni.POD_NETWORK, cni.check_cilium_pod_network, warning=True),
     Check(cni.DNS, cni.check_cilium_dns, warning=True),
 )

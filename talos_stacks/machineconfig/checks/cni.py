@@ -10,10 +10,12 @@ from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.checks.firewall import readable_firewall
 from talos_stacks.machineconfig.cilium import CiliumSettings, Port
+from talos_stacks.machineconfig.cilium_version import describe_upgrade
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.firewall import RuleSet, address_span, network_span
 from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint, is_cni_change_waived
 from talos_stacks.machineconfig.pod_network import FLANNEL, KUBE_PROXY, cilium_part, network_parts
+from talos_stacks.machinery.releases.talos_features import uses_linux_7
 from talos_stacks.topology import Topology
 
 MANUAL = "docs/how-to/networking.md#cilium"
@@ -159,6 +161,23 @@ def check_cilium_pod_network(finals: Sequence[FinalConfig]) -> Iterator[Finding]
 def check_cilium_dns(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
     """Warn when Cilium's BPF host routing keeps CoreDNS from Talos's resolver."""
     return _compare(finals, COMPARISONS[DNS])
+
+
+def check_cilium_version(finals: Sequence[FinalConfig]) -> Iterator[Finding]:
+    """Reject a Cilium whose agent cannot start on the kernel of a node's Talos version.
+
+    The message has no version, so that a cluster that already has the fault can take each step of its repair.
+    """
+    names = tuple(final.node.name for final in finals if uses_linux_7(final.talos))
+    source = next((final for final in finals if final.node.is_controlplane), None)
+    if source is None or not names:
+        return
+    for part in network_parts(source.configuration):
+        if part.broken_cilium:
+            message = f"Cilium's agent cannot start on Talos {uses_linux_7.contract} and later, so pods get no network"
+            hint = f"{describe_upgrade(part.broken_cilium)}; in a running cluster, deploy that before you upgrade Talos"
+            finding = source.finding(message, hint, path=part.path)
+            yield replace(finding, location=replace(finding.location, nodes=names))
 
 
 def check_service_proxy(final: FinalConfig) -> Iterator[Finding]:

@@ -27,6 +27,7 @@ from talos_stacks.machineconfig.layers import ANY_ROLE_FOLDERS
 from talos_stacks.machineconfig.model import Entry, parse
 from talos_stacks.machineconfig.paths import MAIN
 from talos_stacks.machineconfig.placeholder import has_encoded_placeholder, has_placeholder
+from talos_stacks.machineconfig.user_files import CRI_PART
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.pem import blocks_problem
 from talos_stacks.machinery.releases.talos_features import (
@@ -39,7 +40,6 @@ from talos_stacks.machinery.yaml.entries import parse_entries
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode, SequenceNode
 lazy from talos_stacks.machineconfig.contracts.patch_rewrite import RewriteOptions, as_plain, rewrite_patch
 
-CRI_PART = "/etc/cri/conf.d/20-customization.part"
 _NO_CRI = "containerd and the kubelet will not start"
 _MANIFESTS = "/etc/kubernetes/manifests"
 _FORMATS = {

@@ -13,14 +13,13 @@ from talos_stacks.machineconfig.checks.components import COMPONENTS
 from talos_stacks.machineconfig.contracts.defaults import part_of
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, format_config_path, leaves
+from talos_stacks.machineconfig.user_files import can_create, find_missing_files
 from talos_stacks.machineconfig.version_changes.conditions import MOUNTED_KINDS
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.yaml.entries import parse_entries
 
 _FILES = ("machine", "files")
-_ALLOWED_OUTSIDE_VAR = ("/etc/cri/conf.d/20-customization.part", "/etc/kubernetes/manifests")
-"""Paths outside /var that Talos handles specially or can create."""
 _FILE_ARGUMENT = re.compile(r"(?:^|-)(?:config|file|kubeconfig)$|(?:ca|cert|key)file$")
 _DEFAULT_MOUNTS = ("/etc/ssl", "/system", "/usr", "/var/log/audit/kube")
 """Paths that a component can see without an extra volume."""
@@ -81,13 +80,17 @@ class _NodeFiles:
 
 
 def check_file_locations(final: FinalConfig) -> Iterator[Finding]:
-    """Reject a new file outside /var, because the rest of the file system is read-only and the node does not boot."""
+    """Reject a new file outside /var, or a change of a file that Talos lacks, because the node does not boot."""
     for _, path, file in final.all_at(*_FILES, "*"):
         host_path = posixpath.normpath(file.get("path", ""))
-        is_writable = host_path.startswith(("/var/", *_ALLOWED_OUTSIDE_VAR))
-        if file.get("op") == "create" and not is_writable:
+        if file.get("op") == "create" and not can_create(host_path):
             message = f"creates {host_path} outside /var, so the node will not boot"
             yield final.finding(message, "use a path under /var", path=(*path, "path"), value=host_path)
+    for index, host_path in find_missing_files(final.configuration):
+        message = f"changes {host_path}, which Talos {final.talos.contract} does not have, so the node will not boot"
+        hint = "use `op: create`" if can_create(host_path) else "remove this entry"
+        hint += "; in a running cluster, deploy that before you upgrade Talos"
+        yield final.finding(message, hint, path=(*_FILES, index, "op"), value=host_path)
 
 
 def check_file_access(final: FinalConfig) -> Iterator[Finding]:

@@ -9,12 +9,12 @@ from typing import Any
 
 from talos_stacks.core.trees import once_per_object
 from talos_stacks.findings import Finding
-from talos_stacks.machineconfig.checks.file_syntax import CRI_PART
 from talos_stacks.machineconfig.checks.node_patches import HIDDEN
 from talos_stacks.machineconfig.checks.waivers import has_wide_waiver
 from talos_stacks.machineconfig.final_config import FinalConfig
 from talos_stacks.machineconfig.paths import MAIN, Path, all_at, format_config_path
 from talos_stacks.machineconfig.redaction import looks_secret
+from talos_stacks.machineconfig.user_files import CRI_PART
 from talos_stacks.machinery.structure import ListOf, MapOf, Scalar, Struct, Type
 
 _HINT = "set it in one place only: Talos appends lists"

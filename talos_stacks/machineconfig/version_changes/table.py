@@ -48,6 +48,8 @@ class VersionChange:
     """The change also affects the nodes of a cluster in which a pod mounts one of these folders, or a part of one."""
     needs_pod: bool = False
     """Whether it takes both ``applies`` and such a pod, instead of either."""
+    needs_broken_cilium: bool = False
+    """Whether the change affects only a cluster whose Cilium cannot start on the new kernel during the upgrade."""
     patch: str = ""
     """The patch that keeps the old behavior, on one line. It is valid under the old and the new contract."""
     advice: str = ""
@@ -280,7 +282,19 @@ _TALOS_1_14 = (
     ),
 )
 
+CILIUM_KERNEL = VersionChange(
+    id="cilium-kernel",
+    breaks=True,
+    affects="Clusters whose deployed manifests have a Cilium before 1.20.2, 1.19.8 or 1.18.14",
+    applies=lambda _: True,
+    needs_broken_cilium=True,
+    effect="the agent of an older Cilium cannot start on Linux 7.3, so the node's pods get no network",
+    advice="make two updates, because manifests are applied after the nodes: upgrade Cilium with the old Talos version"
+    " first, and then upgrade Talos",
+)
 _TALOS_1_15 = (
+    # pkg/machinery/constants/constants.go, and the sources of cilium_version.py
+    CILIUM_KERNEL,
     # hack/cri-containerd.toml
     VersionChange(
         id="containerd-config-version",

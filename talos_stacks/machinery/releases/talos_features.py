@@ -108,6 +108,10 @@ restarts_etcd_to_apply = Since(15)
 sets_node_cidr_masks = Since(14)
 """kube-controller-manager gets the node CIDR mask size of each IP family, whatever the contract."""
 uses_containerd_config_4 = Since(15)
+uses_etc_overlay = Since(14)
+"""/etc has no empty files to mount on, and /etc/cni and /etc/kubernetes are in memory. Source: Dockerfile."""
+uses_linux_7 = Since(15)
+"""Source: DefaultKernelVersion in pkg/machinery/constants."""
 waits_for_extension_files = Since(14)
 """The services of some extensions wait for a file from an EtcFileConfig."""
 waits_for_tpm_lock = Since(14, 9)

@@ -6,6 +6,8 @@ from collections.abc import Callable
 
 from talos_stacks.clients.talos.gen.common_pb2 import NS_SYSTEM
 from talos_stacks.clients.talos.gen.resources_pb2 import UnattendedInstallStatusSpec as Status
+from talos_stacks.machineconfig.user_files import find_missing_files
+from talos_stacks.machinery import parse_configuration
 from talos_stacks.simulator.journal import Erasure, JournalEvent
 from talos_stacks.simulator.machine import drain, partitions, pulls, releases, settings, system_disk
 from talos_stacks.simulator.machine.boot_session import BootSession
@@ -22,6 +24,8 @@ ENVIRONMENT, IO, INSTALL = 4, 6, 7
 """Exit codes of the installer versions that distinguish between failures."""
 _TASK_FAILED = 'task "upgrade" failed'
 """How Talos reports an installer that has started and failed (internal/pkg/install/install.go)."""
+_FAILURE_PAUSE = 35 * 60.0
+"""Simulated seconds for which the boot pauses if it cannot write the user's files (FailurePauseTimeout)."""
 
 INTERVAL = 900.0
 """Simulated seconds between two sweeps."""
@@ -187,6 +191,9 @@ async def boot(session: BootSession) -> None:
         await session.clock.sleep(settings.RETRY)
         return await session.fail_sequence("a fault of the lab: this version does not boot")
     await session.clock.wait_until(lambda: session.volumes.can_boot)
+    if missing := next(find_missing_files(parse_configuration(session.text or "", session.entry.version)), None):
+        await session.clock.sleep(_FAILURE_PAUSE)
+        return await session.fail_sequence(f'file must exist: "{missing[1]}"')
     await _start_services(session)
     await session.clock.wait_until(lambda: status.are_services_up(session))
     await session.enter_stage(status.RUNNING)

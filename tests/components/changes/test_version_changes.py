@@ -1,5 +1,6 @@
 """What a new Talos minor version changes on a node."""
 
+import json
 import re
 import shutil
 from copy import deepcopy
@@ -21,6 +22,7 @@ from tests.components.changes.small_stacks import assert_reports, waivers
 from tests.components.changes.support import PLATFORM, deployed_resources, read_state, warnings
 from tests.docs.outputs import assert_documented
 from tests.documents import document
+from tests.machineconfig.cilium_stacks import cilium_agent
 from tests.machineconfig.stacks import BARE_METAL, PATCHES, raw, write
 
 pytestmark = pytest.mark.slow
@@ -82,6 +84,11 @@ def container(**values):
     return patched(document("ContainerConfig", name="a", image="example.net/app:1", **values))
 
 
+def cilium(version):
+    agent = cilium_agent(f"quay.io/cilium/cilium:v{version}")
+    return patched(json.dumps(agent), "manifests/cilium/agent.yaml", network__cni="none", manifests__folders=["cilium"])
+
+
 MULTIPATH = document("EtcFileConfig", name="multipath.conf", contents="defaults {}")
 PEER = {"address": "192.168.1.1", "peerASN": 2}
 FLANNEL = {"network__cni": "flannel", "network__kubeProxy": True}
@@ -128,6 +135,7 @@ CASES = {
         BOTH,
         image(secureBoot=True, extraKernelArgs=["lockdown=confidentiality"]),
     ),
+    "cilium-kernel": (cilium("1.20.1"), BOTH, cilium("1.20.2")),
     "containerd-config-version": (
         patched(containerd('[debug]\naddress = "/run/a.sock"')),
         BOTH,

@@ -480,6 +480,12 @@ def test_add_on_is_reported_until_it_suits_talos(check: str, wrong: Json, right:
     assert (checked(check, wrong), checked(check, right)) == (like(expected), [])
 
 
+def test_cilium_that_cannot_start_on_the_kernel_blocks_the_migration() -> None:
+    old, fixed = (workload(name="cilium", container={"image": f"quay.io/cilium/cilium:v1.19.{n}"}) for n in (7, 8))
+    assert checked("cilium-agent", old, **talos(15, 0)) == like("error@apps/cilium *to v1.19.8 or later")
+    assert checked("cilium-agent", fixed, **talos(15, 0)) == checked("cilium-agent", old, **talos(14)) == []
+
+
 def behind_firewall(network: Json | None = None, **firewall: Any) -> Json:
     return stack({"cni": "none", **(network or {})}, firewall=FIREWALL | firewall)
 

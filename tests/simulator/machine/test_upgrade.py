@@ -12,6 +12,7 @@ from talos_stacks.clients.talos.gen.image_pb2 import ImageServicePullRequest
 from talos_stacks.clients.talos.gen.machine_pb2 import ReadRequest, ResetRequest, SequenceEvent, UpgradeRequest
 from talos_stacks.clients.talos.gen.resources_pb2 import MACHINE_STAGE_RUNNING, MachineStatusSpec
 from talos_stacks.simulator.image_factory.images import Registry, canonicalize
+from talos_stacks.simulator.machine import boot
 from talos_stacks.simulator.machine.machine import SimulatedMachine
 from talos_stacks.simulator.machine.releases import can_upgrade
 from talos_stacks.simulator.machine.system_disk import SystemDisk, image_schematic, image_version
@@ -261,6 +262,17 @@ async def test_version_that_fails_to_boot_rolls_back(lab: Lab) -> None:
     await wait_for_version(lab, machine, TALOS)
     assert [boot["version"] for boot in lab.events("boot")[boots:]] == [NEXT_TALOS_PATCH, TALOS]
     assert machine.disk.unproven is False
+
+
+async def test_version_that_lacks_an_overwritten_file_starts_no_service(lab: Lab, monkeypatch) -> None:
+    monkeypatch.setattr(boot, "_FAILURE_PAUSE", 0)
+    lab.use(CONTRACT_1_13)
+    file = "{path: /etc/cri/conf.d/20-customization.part, op: overwrite, content: '# a'}"
+    machine = await installed(lab, f"machine: {{files: [{file}]}}")
+    await install(lab, machine, installer("v1.14.1"))
+    await lab.call(machine, "Reboot")
+    await until(lambda: lab.events("turned-back"), "the rollback")
+    await wait_for_version(lab, machine, lab.talos)
 
 
 async def test_power_loss_during_reboot_boots_the_new_version(lab: Lab) -> None:

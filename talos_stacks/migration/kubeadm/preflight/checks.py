@@ -108,6 +108,7 @@ CHECKS: Mapping[str, Check] = {
     "cilium-capabilities": Check(
         cni.check_cilium_capabilities, "Cilium agents request only capabilities that Talos allows"
     ),
+    "cilium-agent": Check(cni.check_cilium_agent, "Cilium agents can start on the kernel of the Talos version"),
     "cilium-envoy": Check(cni.check_cilium_envoy, "a Helm upgrade does not restart Cilium's Envoy on kubeadm nodes"),
     "cilium-traffic": Check(
         cni.check_cilium_traffic, "Talos nodes accept the traffic that Cilium's settings need (`up` only)"

@@ -6,7 +6,9 @@ from typing import Any, override
 
 from talos_stacks.findings import Finding, join_names
 from talos_stacks.machineconfig.cilium import CONFIG_MAP, CiliumSettings, is_within
+from talos_stacks.machineconfig.cilium_version import describe_upgrade, find_broken_agent
 from talos_stacks.machineconfig.ingress import Ingress, cni_ports_hint
+from talos_stacks.machinery.releases.talos_features import uses_linux_7
 from talos_stacks.machinery.values import get
 from talos_stacks.migration.kubeadm.objects import SECURITY_GROUP, Object
 from talos_stacks.migration.kubeadm.preflight.cluster import PreflightCluster, Workload, location_of, name_of
@@ -72,6 +74,17 @@ def check_cilium_capabilities(cluster: PreflightCluster) -> Iterator[Finding]:
                 message = f"requests {join_names(denied)}, so it cannot start on Talos"
                 hint = f"{_UPGRADE_HINT}, which request only allowed capabilities"
                 yield blocker(location, message, hint, name_of(agent.source))
+
+
+def check_cilium_agent(cluster: PreflightCluster) -> Iterator[Finding]:
+    """Find agents that cannot start on the kernel of the new nodes."""
+    topology = cluster.plan.topology
+    talos = max(map(topology.talos_of, topology.nodes)) if topology else cluster.plan.talos
+    for agent in cilium_agents(cluster) if uses_linux_7(talos) else ():
+        if broken := find_broken_agent([agent.source.value]):
+            message = f"cannot start on the kernel of Talos {talos}"
+            hint = f"{describe_upgrade(broken)}, before the migration"
+            yield blocker(location_of(agent.source, "image"), message, hint, name_of(agent.source))
 
 
 def check_cilium_envoy(cluster: PreflightCluster) -> Iterator[Finding]:
