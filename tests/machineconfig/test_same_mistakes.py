@@ -49,7 +49,7 @@ NOT_COMPARED = {
         kubeadm-snapshot longhorn-extensions node-fault release-defect secure-boot-firmware size talos-access-admin
         key-in-git plaintext-secret shared-with-stack unlike-peers""",
     "reads Cilium's settings, whose reader runs in both forms in its own test": """
-        cilium-dns cilium-pod-network cilium-ports cilium-services""",
+        cilium-dns cilium-pod-network cilium-ports cilium-services cilium-version""",
     "compares with the state": " ".join(CHANGE_CHECKS),
     "repeats what Talos says about each form": "talos-warns talosctl-refuses",
     "reads the settings through unknown-argument": "unverified-argument",
