@@ -181,11 +181,11 @@ class AddressMoves(LocatedNodes):
 
     async def _allow_etcd_at_leases(self, moves: Sequence[Move]) -> None:
         """A node with DHCP boots at its new address with its old config, which gives etcd only the old one."""
-        for move in moves:
+        for move in (move for move in moves if move.node.is_controlplane):
             name, address = move.node.name, move.new.address
-            is_static = has_static_address(self._state.nodes[name].configuration, move.old_address)
-            if move.node.is_controlplane and not is_static:
-                extend = partial(with_etcd_allowed_at, address=address)
+            deployed = self._state.nodes[name].configuration
+            extend = partial(with_etcd_allowed_at, address=address)
+            if not has_static_address(deployed, move.old_address) and extend(deployed) != deployed:
                 await self._amend(name, Amendment(f"the address {address} for etcd", extend, extend))
 
     def _config_for(self, move: Move, pending: Sequence[Move]) -> str:
