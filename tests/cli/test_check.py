@@ -9,8 +9,10 @@ import pytest
 from talos_stacks.machineconfig.checks import CHECKS
 from talos_stacks.project import revisions
 from tests.cli.support import ROOT, Run
+from tests.components.changes.forms import cluster
 from tests.documents import document
 from tests.examples import lab_stack_file
+from tests.machineconfig.cilium_stacks import cilium_agent
 from tests.migration.kubeadm.fake_pki import pki, write
 from tests.pipelines.gitlab import commit, git
 from tests.topology.stacks import stack_text
@@ -51,6 +53,27 @@ def test_predicted_failure_is_a_warning_only_if_the_deployed_revision_has_it(che
     add_volume("new")
     code, out, _ = run("check", "--stack", "lab", "--from-rev", "HEAD")
     assert code == 2 and "volume new" in out and "volume old" not in out
+
+
+def test_revision_may_upgrade_talos_only_after_the_one_that_upgrades_cilium(checkout: Path, run: Run) -> None:
+    def check(talos: str, cilium: str) -> tuple[int, str]:
+        changes = {"network.cni": "none", "versions.talos": talos, "versions.contract": "v1.14"}
+        config = {"config": {"talos-stacks:cluster": cluster("documents", changes)}}
+        (checkout / "Pulumi.own.yaml").write_text(json.dumps(config))
+        manifest = {"name": "network", "contents": json.dumps(cilium_agent(f"quay.io/cilium/cilium:{cilium}"))}
+        patch = {"cluster": {"inlineManifests": [manifest]}}
+        (checkout / "patches/controlplane/70-cilium.yaml").write_text(json.dumps(patch))
+        return run("check", "--stack", "own", "--from-rev", "HEAD")[:2]
+
+    git(checkout, "init", "--quiet")
+    commit(checkout)
+    assert check("v1.14.9", "v1.20.0")[0] == 0
+    commit(checkout)
+    code, out = check("v1.15.0", "v1.20.6")
+    assert code == 2 and "make two updates" in out and out.count("[cilium-kernel]") == 1
+    assert check("v1.14.9", "v1.20.6")[0] == 0
+    commit(checkout)
+    assert check("v1.15.0", "v1.20.6")[0] == 0
 
 
 def test_deployed_revision_is_extracted_once_for_all_stacks(checkout: Path, run: Run, monkeypatch) -> None:

@@ -12,16 +12,17 @@ from talos_stacks.engine.declaration import with_declared_cluster
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.checks import (
     StackResult,
+    check_revision,
     check_stack,
     cross_stack_warnings,
-    findings_in_revision,
     orphaned_patches,
     shared_findings,
     unguarded_workflows,
 )
 from talos_stacks.engine.workspace.lasting_storage import check_lasting_storage
+from talos_stacks.engine.workspace.upgrade_order import check_upgrade_order
 from talos_stacks.findings import Finding, FindingsError
-from talos_stacks.machineconfig.checks import finding_key
+from talos_stacks.machineconfig.checks import by_node, finding_key
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.migration.exposed_secrets import KeysInGit
 from talos_stacks.project import ignored_stack_files, revisions
@@ -52,7 +53,11 @@ def _read_and_check(
     without_secrets: bool,
     files_only: bool,
 ) -> StackResult:
-    known = cache(lambda: findings_in_revision(name, revision(), folder, files_only=files_only) if from_rev else set())
+    @cache
+    def deployed() -> StackResult:
+        return check_revision(name, revision(), folder, files_only=files_only) if from_rev else StackResult(name, ())
+
+    known = cache(lambda: {finding_key(part) for finding in deployed().findings for part in by_node(finding)})
 
     def is_known(finding: Finding) -> bool:
         if from_rev and finding.check == KEY_IN_GIT:
@@ -64,6 +69,9 @@ def _read_and_check(
         result = check_stack(file, without_secrets=without_secrets, is_known=is_known, keys=keys)
     except FindingsError as error:
         return StackResult(name, error.findings)
+    if result.plan:
+        order = check_upgrade_order(result.plan, lambda: deployed().plan)
+        result = replace(result, findings=(*result.findings, *map(file.locate, order)))
     if result.plan and job_variable():
         result = replace(
             result, warnings=(*result.warnings, *check_lasting_storage(name, result.plan.topology, folder))

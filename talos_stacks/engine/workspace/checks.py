@@ -19,7 +19,7 @@ from talos_stacks.engine.workspace.foundations import check_cluster_foundation, 
 from talos_stacks.engine.workspace.stack_order import check_stack_order
 from talos_stacks.findings import NOTHING, Finding, FindingsError, Location, nearest, secret_placeholder
 from talos_stacks.machineconfig import Plan
-from talos_stacks.machineconfig.checks import by_node, finding_key, split_findings
+from talos_stacks.machineconfig.checks import split_findings
 from talos_stacks.machineconfig.checks.waivers import is_waived
 from talos_stacks.machineconfig.layers import (
     check_copied_nodes,
@@ -66,15 +66,12 @@ class StackResult:
     has_cluster: bool = True
 
 
-def findings_in_revision(name: str, folder: Path, project: Path, *, files_only: bool) -> set[str]:
-    """Return the keys of a stack's findings in ``folder``, which has the files of a Git revision of the project."""
-    if name not in stackfile.names(folder):
-        return set()
-    try:
-        findings = check_stack(with_declared_cluster(read(name, folder), project, files_only=files_only)).findings
-    except FindingsError:  # such a stack was not deployed
-        return set()
-    return {finding_key(part) for finding in findings for part in by_node(finding)}
+def check_revision(name: str, folder: Path, project: Path, *, files_only: bool) -> StackResult:
+    """Check a stack in ``folder``, which has the files of a Git revision of the project."""
+    if name in stackfile.names(folder):
+        with suppress(FindingsError):  # such a stack was not deployed
+            return check_stack(with_declared_cluster(read(name, folder), project, files_only=files_only))
+    return StackResult(name, ())
 
 
 def check_stack(

@@ -75,6 +75,13 @@ async def test_next_member_restarts_only_once_the_previous_one_runs_with_the_set
     assert stack.steps == [f"ApplyConfiguration {name}" for name in PLANES] and restarts(memory) == [1, 1, 1]
 
 
+async def test_subnets_that_select_the_same_address_wait_for_no_restart(stack):
+    memory = deploy(stack, "cluster: {etcd: {advertisedSubnets: [192.0.2.0/24]}}")
+    update(stack, "cluster: {etcd: {advertisedSubnets: [192.0.2.0/25]}}")
+    assert await apply_all(stack) == []
+    assert applied(memory) == PLANES and restarts(memory) == [0, 0, 0]
+
+
 async def test_member_does_not_restart_while_etcd_needs_it_for_quorum(stack):
     memory = deploy(stack, control_planes=2)
     update(stack, QUOTA)
