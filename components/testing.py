@@ -33,7 +33,7 @@ from talos_stacks.machinery.secrets import to_properties
 from talos_stacks.machinery.sections import parse_shared
 from talos_stacks.machinery.yaml.load import load
 from talos_stacks.project import PROJECT
-from talos_stacks.state import urn_type
+from talos_stacks.state import is_secret, urn_type
 from talos_stacks.topology import Topology, stackfile
 from talos_stacks.topology.secret_names import BOOTSTRAP_TOKEN_KEY, SNAPSHOT_IDENTITY_KEY
 from talos_stacks.topology.settings import MACHINE_SECRETS_KEY
@@ -131,7 +131,9 @@ class ClusterMocks(Mocks):
         if args.typ == tokens.SCALEWAY_DATABASE:
             outputs["privateNetwork"] = {"ip": "192.0.2.1", "port": 5432, **outputs.get("privateNetwork", {})}
         if args.typ == tokens.SCHEMATIC:
-            return hashlib.sha256(args.inputs["schematic"].encode()).hexdigest(), outputs
+            schematic = args.inputs["schematic"]
+            text = schematic["value"] if is_secret(schematic) else schematic
+            return hashlib.sha256(text.encode()).hexdigest(), outputs
         return own_id or f"{args.name}-id", outputs
 
     @override

@@ -9,6 +9,7 @@ from enum import StrEnum
 from typing import override
 
 from talos_stacks.core.secrets.formats import has_credential
+lazy from talos_stacks.core.secrets.public import without_url_tokens
 
 type Path = tuple[str | int, ...]
 """The keys and indexes that lead to a value, such as ``("nodes", 2, "address")``."""
@@ -51,9 +52,9 @@ def show(value: object) -> str:
         case bool():
             return "true" if value else "false"
         case str():
-            if has_credential(value):
-                return "a string that contains a secret"
-            return "a block of text" if "-----BEGIN" in value or "\n" in value.strip() else _text(value)
+            if "-----BEGIN" in value or "\n" in value.strip():
+                return "a block of text"
+            return "a string that contains a secret" if has_credential(value) else _text(without_url_tokens(value))
         case int() | float():
             return _number(value)
         case dict():
@@ -170,6 +171,7 @@ class Finding:
     def at(cls, path: Path, value: object, message: str, hint: str, also: tuple[Path, ...] = ()) -> Finding:
         """Create a finding for a value in the stack file's topology. ``message`` is printed after the value."""
         shown = show(value)
+        message, hint = without_url_tokens(message), without_url_tokens(hint)
         location = Location(path=path or ("cluster",))
         return cls(location, f"{shown} {message}" if shown else message, hint, value=shown, also=also)
 

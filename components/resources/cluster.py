@@ -9,7 +9,7 @@ import pulumi
 from talos_stacks.clients.talos.machine_config import declared, digest, parse_objects, settings_digest
 from talos_stacks.core import tokens
 from talos_stacks.core.secrets.formats import has_secret_kind, manifest_may_have_secret
-from talos_stacks.core.secrets.public import is_clearly_public
+from talos_stacks.core.secrets.public import is_public_text
 from talos_stacks.lifecycle.inputs import REPEAT
 from talos_stacks.lifecycle.kubernetes_upgrade.spec import KubernetesTarget, NodeImages
 from talos_stacks.lifecycle.manifests import spec
@@ -175,7 +175,7 @@ def _manifest_inputs(visible: Mapping[str, str], configs: Sequence[str]) -> dict
         if not text or visible.get(name) != text:
             inputs[key] = deferred(pulumi.Output.secret(digest((name, text))))
         else:
-            is_public = is_public_manifest(text) or ("\n" not in text and is_clearly_public("", text))
+            is_public = is_public_manifest(text) or ("\n" not in text and is_public_text("", text))
             inputs[key] = text if is_public else deferred(pulumi.Output.secret(text))
     return inputs
 

@@ -14,6 +14,7 @@ from typing import Any
 from talos_stacks.core.secrets.masking import mask
 from talos_stacks.machineconfig.paths import MAIN, ConfigPath, Documents, Path, kind_of, leaves, title_of
 from talos_stacks.machineconfig.provenance.trace import MISSING
+from talos_stacks.machineconfig.public_values import is_public_value
 from talos_stacks.machineconfig.redaction import (
     DocumentPath,
     Redacted,
@@ -275,6 +276,20 @@ def comparable_pair(
     hidden = None if with_placeholders is None else normalize_configs([with_placeholders], version)[0]
     new = with_secret_paths(desired, secret_paths(desired, hidden))
     return ComparableConfig(live, redact_live(live, new.redacted, secrets)), new
+
+
+def is_private(change: Change, value: Any) -> bool:
+    """Return whether one side of a change is a text that only the user may see, because it is not clearly public."""
+    return isinstance(value, str) and not is_public_value(change.document, change.path, value)
+
+
+def for_publication(change: Change) -> Change:
+    """Return a change without its private values. Of a text with several lines, only their number is shown anyway."""
+    old, new = (
+        Redacted(side, certain=False) if is_private(change, side) and "\n" not in side else side
+        for side in (change.old, change.new)
+    )
+    return replace(change, old=old, new=new)
 
 
 def format_change(change: Change) -> str:

@@ -18,7 +18,7 @@ from talos_stacks.core.secrets.formats import (
     manifest_may_have_secret,
     value_may_be_secret,
 )
-from talos_stacks.core.secrets.public import is_clearly_public, is_referring_name
+from talos_stacks.core.secrets.public import has_last_word, has_random_word, is_clearly_public, is_referring_name
 from talos_stacks.findings import Finding, FindingsError, Location
 from talos_stacks.machineconfig.built_in import patch_id
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml
@@ -37,6 +37,8 @@ Secrets = dict[str, dict[str, Any]]
 _GITOPS_KEYS = ("controlplane/68-argocd-key.yaml", "controlplane/68-flux-key.yaml")
 _KIND = re.compile(r"kind[\"']?\s*:\s*[\"']?Secret\b")
 """Spares parsing the documents that cannot be Secrets, such as large CRDs."""
+_DIGEST_NAMES = frozenset(("checksum", "image", "revision", "tag", "version"))
+"""The last words of names whose values name a revision, and so look random."""
 _DATA_KEYS = ("data", "stringData")
 _BOOLEANS = (("immutable",), *(("metadata", "ownerReferences", key) for key in ("controller", "blockOwnerDeletion")))
 _BUILT_IN_KINDS = """APIService ClusterRole ClusterRoleBinding ConfigMap CronJob CSIDriver DaemonSet Deployment
@@ -181,6 +183,11 @@ class ManifestValue:
     is_free_text: bool = True
     """Whether Kubernetes leaves its meaning to another program."""
 
+    @property
+    def is_public(self) -> bool:
+        is_digest = has_last_word(self.label, _DIGEST_NAMES) or self.label.startswith("checksum/")
+        return not self.may_be_secret and (is_digest or not self.is_free_text or not has_random_word(self.entry.text))
+
 
 def mappings_in(text: str) -> tuple[Entry, ...] | None:
     """Return the documents of a text, or None unless all of them are YAML mappings."""
@@ -193,7 +200,7 @@ def mappings_in(text: str) -> tuple[Entry, ...] | None:
 
 def is_public_manifest(text: str) -> bool:
     roots = mappings_in(text)
-    return roots is not None and not any(value.may_be_secret for root in roots for value in values_of(root))
+    return roots is not None and all(value.is_public for root in roots for value in values_of(root))
 
 
 def secrets_of(root: Entry) -> Iterator[Entry]:

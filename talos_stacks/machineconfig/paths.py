@@ -89,6 +89,14 @@ class ConfigPath:
         return other.title == self.title and is_within(other.keys, self.keys)
 
 
+def type_at(title: str, path: Path) -> Type | None:
+    """Return the Talos type at a path of a document, or None if it is unknown."""
+    kind: Type | None = V1ALPHA1 if title == MAIN else DOCUMENTS.get(kind_of(title))
+    for step in path:
+        kind = child_type_of(kind, step)
+    return kind
+
+
 @lru_cache(maxsize=1024)
 def kind_of(title: str) -> str:
     return title.partition("/")[0]

@@ -30,9 +30,17 @@ from talos_stacks.core.secrets.formats import (
 from talos_stacks.core.secrets.masking import contains_secret
 from talos_stacks.core.secrets.public import is_public_entry
 from talos_stacks.machineconfig.model import PatchDocument, parse
-from talos_stacks.machineconfig.paths import MAIN, Documents, Path, kind_of, leaves, setting_of, without_indexes
+from talos_stacks.machineconfig.paths import (
+    MAIN,
+    Documents,
+    Path,
+    kind_of,
+    leaves,
+    setting_of,
+    type_at,
+    without_indexes,
+)
 from talos_stacks.machineconfig.placeholder import (
-    child_type_of,
     has_marker,
     has_placeholder,
     is_manifest_path,
@@ -43,7 +51,7 @@ from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machinery.errors import ConfigError
 from talos_stacks.machinery.fields import ANY
 from talos_stacks.machinery.scalars import KINDS
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Scalar, Type
+from talos_stacks.machinery.structure import Scalar
 from talos_stacks.machinery.yaml.entries import Entry
 from talos_stacks.machinery.yaml.load import PLAIN, ScalarNode
 
@@ -301,9 +309,7 @@ def is_public(title: str, path: Path) -> bool:
     main = title == MAIN
     if setting_of(title, path) in _PUBLIC or (not main and len(path) == 1 and path[0] in _PUBLIC_DOCUMENT_KEYS):
         return True
-    kind: Type | None = V1ALPHA1 if main else DOCUMENTS.get(kind_of(title))
-    for part in path:
-        kind = child_type_of(kind, part)
+    kind = type_at(title, path)
     return isinstance(kind, Scalar) and kind.name not in _FREE_TEXT_TYPES
 
 

@@ -10,6 +10,7 @@ lazy from talos_stacks.machineconfig.diff import (
     ComparableConfig,
     compare_for_display,
     find_renames,
+    for_publication,
     format_change,
 )
 lazy from talos_stacks.machineconfig.impact import Effect, effects, with_apply_mode
@@ -22,7 +23,7 @@ _HEADER_KEYS = ("apiVersion", "kind", "name")
 
 @dataclass(frozen=True)
 class ValueChange:
-    """A change of one machine config value, and the nodes that it affects. ``text`` is safe to show."""
+    """A change of one machine config value, and the nodes that it affects. ``text`` may be published."""
 
     path: str
     text: str
@@ -66,7 +67,7 @@ def value_changes(
             rows.append(
                 ValueChange(
                     path=str(change.location),
-                    text=format_change(change),
+                    text=format_change(for_publication(change)),
                     impact=impact,
                     cause=cause(change),
                     setting=change.location.setting,

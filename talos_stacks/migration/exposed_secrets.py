@@ -11,14 +11,17 @@ from talos_stacks.findings import NOTHING, Finding, Location
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT, PLAINTEXT_SECRET
 from talos_stacks.project import PROJECT
 from talos_stacks.project.git_ignore import FileToCommit, committed_content, files_git_would_commit, is_in_repository
+from talos_stacks.topology.plaintext_secrets import has_plaintext_secret
+from talos_stacks.topology.stackfile import PARTS
 from talos_stacks.topology.stackfile.syntax import is_encrypted
 
 
 def plaintext_secrets(stack: str, config: Mapping[str, Any], names: Iterable[str]) -> dict[str, Finding]:
-    """Return the findings, by key, about these secrets and about any other text that is named like a secret."""
+    """Return the findings, by key, about these secrets and about any other value with the name or the form of one."""
     texts = (key for key, value in config.items() if isinstance(value, str) and value.lower() not in SWITCHES)
+    others = (key for key, value in config.items() if key not in PARTS and has_plaintext_secret(value))
     findings = {}
-    for name in sorted({*names, *filter(is_secret_key, texts)}):
+    for name in sorted({*names, *filter(is_secret_key, texts), *others}):
         if name in config and not is_encrypted(config[name]):
             hint = (
                 f"encrypt it with `talos-stacks pulumi config set --secret {name} --stack {stack}`, and rotate it if"

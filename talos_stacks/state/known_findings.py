@@ -12,6 +12,7 @@ from typing import override
 from talos_stacks.clients.talos.machine_config import declared
 from talos_stacks.core import tokens
 from talos_stacks.core.secrets.masking import MIN_LENGTH
+from talos_stacks.core.trees import value_at, walk
 from talos_stacks.findings import Finding, Path
 from talos_stacks.machineconfig import Plan
 from talos_stacks.machineconfig.checks import (
@@ -58,6 +59,8 @@ class DeployedValues:
     def has_secrets_of(self, finding: Finding) -> bool:
         """Return whether each secret in the value that a finding points at is deployed."""
         plan, location = self.plan, finding.location
+        if location.is_in_stack_file:
+            return self._has_setting(str(value_at(plan.topology.settings, location.path)))
         node = plan.topology.node(location.nodes[0])
         patches = [patch for patch in (*plan.patches[node.name], *plan.withheld) if patch.file == location.file]
         texts = (
@@ -72,6 +75,12 @@ class DeployedValues:
         """Return whether the value of a stack secret is deployed, as it is or in base64."""
         spellings = _lines_of(value), [b64encode(value.encode()).decode()]
         return any(all(map(self._has_text, lines)) for lines in spellings)
+
+    def _has_setting(self, text: str) -> bool:
+        """A value of the stack file ends up in a config, or as a resource's input, which may be JSON."""
+        inputs = (value for entry in self.resources.entries for _, value in walk(reveal(entry.get("inputs"))))
+        quoted = json.dumps(text)
+        return self.has_value(text) or any(text == item or quoted in item for item in inputs if isinstance(item, str))
 
     def _has_text(self, text: str) -> bool:
         """A secret can be a part of a line, as in a URL. A short one must then follow a key, unlike any word."""

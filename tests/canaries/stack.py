@@ -179,7 +179,7 @@ class Stack:
             (
                 running_configs,
                 "fetch_configs",
-                lambda nodes, _: [running_configs.RunningConfig(nodes[0], applied[NODE])],
+                lambda nodes, _: [running_configs.RunningConfig(node, applied[node.name]) for node in nodes],
             ),
             (preview, "preview_stack", _once(preview.preview_stack)),
             (diff, "compare_running", _once(diff.compare_running)),

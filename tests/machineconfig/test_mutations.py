@@ -218,6 +218,8 @@ PLAINTEXT = [
     "machine: {pods: [{kind: Pod, spec: {containers: [{env: [{name: DB_PASSWORD, value: hunter2}]}]}}]}\n",
     "apiVersion: v1alpha1\nkind: ExtensionServiceConfig\nname: tailscale\nenvironment: [TS_AUTHKEY=hunter2]\n",
     "apiVersion: v1alpha1\nkind: TrustedRootsConfig\nname: a\ncertificates: '-----BEGIN RSA PRIVATE KEY-----hunter2'\n",
+    "machine: {env: {HEADER: 'Authorization: Bearer hunter2'}}\n",
+    "machine: {env: {OPTIONS: --token=hunter2}}\n",
 ]
 PLAINTEXT_IN_MANIFESTS = [
     "{inlineManifests: [{name: a, contents: '{apiVersion: v1, kind: Secret, metadata: {name: a}, data: {b: hunter2}}'}]"

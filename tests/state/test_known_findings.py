@@ -12,6 +12,7 @@ from talos_stacks.state import StateIndex
 from talos_stacks.state.deployed import DeployedState
 from talos_stacks.state.known_findings import KnownFindings
 from talos_stacks.state.public_addresses import PUBLIC_ADDRESSES
+from talos_stacks.state.resource import conceal
 from talos_stacks.state.update_records import KNOWN_FINDINGS
 from talos_stacks.topology.port_forwards import forwarded_addresses
 from tests.components.changes.support import PARENT, deployed_resources
@@ -254,6 +255,20 @@ def test_new_secret_is_an_error_where_a_deployed_one_is_not(plan, layer, text, h
     assert rejected(deployed) == {"secret-in-clear"}
     assert rejected(plan({layer: text.replace(*harmless)}), deployed) == set()
     assert rejected(plan({layer: text.replace("hunter22", "hunter33")}), deployed) == {"secret-in-clear"}
+
+
+def test_secret_in_the_stack_file_is_an_error_until_it_is_deployed_or_waived(plan):
+    def with_hook(argument, **keys):
+        return plan({"rollout": {"hooks": {"afterNode": ["notify", argument]}}, **keys})
+
+    bad = with_hook("--token=hunter22")
+    state = known(bad, plan({}))
+    stored = {"urn": "a::b", "type": "a", "inputs": {"hooks": conceal(json.dumps(["notify", "--token=hunter22"]))}}
+    deployed = StateIndex([*state.resources.entries, stored])
+    assert rejected(bad) == rejected(bad, deployed=plan({})) == {"secret-in-clear"}
+    for desired, errors in ((bad, 0), (with_hook("--token=hunter2"), 1)):
+        assert len(split_findings(desired.warned, KnownFindings(desired, state.state, deployed).has)[0]) == errors
+    assert rejected(with_hook("--token=hunter22", waivers=[{"check": "secret-in-clear", "reason": "a"}])) == set()
 
 
 def test_first_update_of_an_import_passes(plan):

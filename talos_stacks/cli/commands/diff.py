@@ -44,7 +44,8 @@ Differences are listed by document, removals first, each with the file that caus
 Every value is compared, but it is only shown if it cannot come from a secret:
   (secret)     depends on a secret of the stack, or looks like a secret
   (not shown)  free text on a node that is in no file, and so may come from a deleted secret
-Booleans, numbers, addresses, images and devices are always shown. In JSON, `secret` is true for omitted values.
+Booleans, numbers, addresses, images and devices are always shown. In JSON, `secret` is true for omitted values,
+and `private` for values that a preview omits, because they are not clearly public.
 
 Credentials and secrets come from the Pulumi state, which is decrypted in memory. With --talosconfig
 (role os:admin), the state is not needed and secrets are not compared.

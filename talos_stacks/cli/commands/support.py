@@ -12,7 +12,7 @@ lazy from talos_stacks.engine.support.collect import collect
 lazy from talos_stacks.findings import plural
 
 _ABOUT = """Write one archive for a bug report, with the versions, the stack file, the status, the logs of the last
-runs, and each node's services and logs. Secrets are removed. Nothing is changed or sent.
+runs, and each node's services and logs. Only what is clearly public stays. Nothing is changed or sent.
 
 What cannot be read is left out, and the command and the archive's missing.txt say why. The nodes are queried at the
 same time, each for at most 30 seconds. If the state is unreadable, pass an os:admin talosconfig to include the nodes.
@@ -45,5 +45,5 @@ def run(options: Options, out: Path | None) -> int:
         print_result(f"and {len(more)} more; see missing.txt")
     shown = path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
     print_result(f"wrote {plural(len(report.files), 'file')} to {shown}")
-    print_result("Secrets are removed, but names and addresses are not. Read the files before you share them.")
+    print_result("Names, addresses and other clearly public text were kept. Read the files before you share them.")
     return 0

@@ -2,8 +2,8 @@
 
 There are three degrees, and each includes the one before it:
 
-- ``has_secret_format``, ``has_secret_line`` and ``assigns_secret`` are certain, so `check` can reject what they find.
-- ``may_have_secret`` and ``is_sensitive_name`` also accept a suspicion. Output hides what they find.
+- ``has_secret_format``, ``has_secret_line`` and ``assigns_*`` are certain, so `check` can reject what they find.
+- ``may_have_secret`` and ``is_sensitive_name`` also accept a suspicion. They never make a text public.
 - Whatever ``public.py`` does not accept is unknown. It is not shown to other people, and is stored encrypted.
 """
 
@@ -45,11 +45,32 @@ CREDENTIAL_WORD = rf"{_SECRET_WORD}|key|key-data"
 
 _SENSITIVE_NAME = re.compile(_SENSITIVE_WORD, re.IGNORECASE)
 _SECRET_NAME = re.compile(rf"(?:{_SECRET_WORD})$", re.IGNORECASE)
-_SECRET_FORMAT = re.compile(rf"{PRIVATE_KEY.pattern}|{_AGE_IDENTITY}1|{URL_CREDENTIALS}", re.DOTALL)
-_SECRET_ASSIGNMENT = re.compile(
-    rf"^\s*[\"']?[\w.-]*(?:{_SECRET_WORD})[\"']?[ \t]*[:=][ \t]*[\"']?"
-    r"(?!/|\$|file:|op://|ENC\[|(?:true|false|none|null|yes|no|on|off|[01])(?![^\s\"',]))[^\s\"'#]",
-    re.IGNORECASE | re.MULTILINE,
+_PASSWORD_WORD = r"(?<!by)pass(?:word|wd|phrase)|token|(?:auth|api)[-_.]?key|client[-_.]?secret"  # noqa: S105
+"""The end of a name whose value is the secret itself. A name that ends in Secret often refers to a Kubernetes one."""
+_LITERAL = r"[\"']?(?!/|\$|file:|op://|ENC\[|(?:true|false|none|null|yes|no|on|off|[01])(?![^\s\"',]))[^\s\"'#]"
+"""The start of a value that is no path, reference or boolean."""
+_ARGUMENT = rf"(?![\"']?(?:[-<%{{`@\\]|\.\.?/|~/)){_LITERAL}"
+"""The start of a literal that is no flag, placeholder, template or file either."""
+_VARIABLE = re.compile(r"\$\([^)\n]*\)|\$\{[^}\n]*\}|\$[A-Z_][A-Z0-9_]*\b|\{\{[^}\n]*\}\}")
+_SECRET_FORMAT = re.compile(
+    rf"""
+    -----BEGIN[ ][A-Z0-9 ]*PRIVATE[ ]KEY----- | {_AGE_IDENTITY}1
+    | (?i: https?://(?![^/@\s]*\$VARIABLE)[^/@\s]+@ | ://[^/@\s:]*:(?!\$VARIABLE@)[^/@\s]+@  # a login in a URL
+         | [?&](?:[a-z]+[-_])?(?:{_PASSWORD_WORD})={_ARGUMENT}
+         | \bAuthorization["']?[ ]*[:=][ ]*["']?(?:Bearer|Basic|Token)[ ]+{_ARGUMENT}
+         | \b(?:X-[a-z-]*|Private-)(?:{_PASSWORD_WORD}):[ ]*{_ARGUMENT}
+         | (?<![\w-])--(?!no-|ask-)(?:[a-z]+[-.])*(?:{_PASSWORD_WORD})(?:=|[ ]+){_ARGUMENT} )
+    | \bBearer[ ](?=[\w.+/=~-]*\d)[\w.+/=~-]{{16}}
+    | \bcurl[ ][^\n|;]*?(?<![\w-])(?:-[a-zA-Z]*u|--user)[ =]*[^\s:]+:{_ARGUMENT}
+    | hooks\.slack\.com/services/\w+/\w+/\w | discord(?:app)?\.com/api/webhooks/\d+/\w
+    | \b(?:gh[oprsu]_|github_pat_|glpat-|xox[abp]-|tskey-)[\w-]{{20}}  # tokens that say who has issued them
+    """,
+    re.VERBOSE,
+)
+_ASSIGNMENT = r"^\s*(?:export )?[\"']?[\w.-]*(?:{name})[\"']?[ \t]*[:=][ \t]*{value}"
+_SECRET_ASSIGNMENT = re.compile(_ASSIGNMENT.format(name=_SECRET_WORD, value=_LITERAL), re.IGNORECASE | re.MULTILINE)
+_PASSWORD_ASSIGNMENT = re.compile(
+    _ASSIGNMENT.format(name=_PASSWORD_WORD, value=_ARGUMENT), re.IGNORECASE | re.MULTILINE
 )
 _SECRET_LINE = re.compile(
     r"""
@@ -73,6 +94,7 @@ _CREDENTIAL_IN_VALUE = re.compile(
     rf"{_AGE_IDENTITY}|{URL_CREDENTIALS}|[?&][\w.-]*(?:{CREDENTIAL_WORD}|signature|sig)=", re.IGNORECASE
 )
 _SUSPICIONS = (
+    _SECRET_FORMAT,
     _SECRET_LINE,
     _CREDENTIAL_IN_VALUE,
     BOOTSTRAP_TOKEN,
@@ -93,8 +115,8 @@ _SECRET_DATA = re.compile(r"""\b(?:data|stringData)["']?\s*:""")
 
 
 def has_secret_format(text: str) -> bool:
-    """Return whether a text has a private key, an age identity, or a URL with credentials."""
-    return bool(_SECRET_FORMAT.search(text))
+    """Return whether a text has a private key, or a credential in a URL, a header or a flag. A variable is none."""
+    return bool(_SECRET_FORMAT.search(_VARIABLE.sub("$VARIABLE", text)))
 
 
 def has_secret_line(text: str) -> bool:
@@ -107,14 +129,19 @@ def assigns_secret(text: str) -> bool:
     return bool(_SECRET_ASSIGNMENT.search(text))
 
 
+def assigns_password(text: str) -> bool:
+    """Return whether a line assigns a password or a token. Unlike ``assigns_secret``, it suits a chart's values."""
+    return bool(_PASSWORD_ASSIGNMENT.search(text))
+
+
 def is_secret_key(name: str) -> bool:
     """Return whether a name ends like that of a secret, such as ``clientSecret`` or ``TS_AUTHKEY``."""
     return bool(_SECRET_NAME.search(name))
 
 
 def has_credential(value: str) -> bool:
-    """Return whether a value has an age identity, or a URL with a login or with a credential in its query."""
-    return bool(_CREDENTIAL_IN_VALUE.search(value))
+    """Return whether a value has what `check` rejects as a secret, or a URL that may have a credential."""
+    return has_secret_format(value) or assigns_password(value) or bool(_CREDENTIAL_IN_VALUE.search(value))
 
 
 def is_sensitive_name(name: str) -> bool:
@@ -126,19 +153,6 @@ def may_have_secret(text: str) -> bool:
     if has_secret_object(text) or any(pattern.search(text) for pattern in _SUSPICIONS):
         return True
     return any(_is_encoded(match[0]) for match in _ENCODED.finditer(_DIGEST.sub("", text)))
-
-
-def cut_at_secret(line: str) -> str:
-    """Return a line of a log without what seems to be encoded, and cut off where anything else suggests a secret."""
-    if _DIGEST.fullmatch(line):  # A SHA-256, such as a schematic's ID, has the length of a line in a PEM block.
-        return line
-    *formats, assignment = _SUSPICIONS
-    starts = [match.start() for pattern in formats if (match := pattern.search(line))]
-    if match := assignment.search(line):
-        starts.append(match.end() - 1)  # the name stays
-    if starts:
-        line = line[: min(starts)] + REDACTED
-    return replace_encoded(redact_keys(line), REDACTED)
 
 
 def manifest_may_have_secret(text: str) -> bool:

@@ -25,6 +25,8 @@ _REFERRING_NAMES = frozenset(("dir", "file", "name", "namespace", "path", "ref")
 """The last words of names whose values only say where a secret is."""
 _UNCLEAR_NAMES = frozenset(("auth", "code", "key", "pin", "psk", "pw", "pwd", "salt", "seed"))
 """The last words of names under which even a short value may be a secret."""
+_USER_NAMES = frozenset(("user", "username"))
+"""The last words of names whose value can be a whole login, with the password after a colon."""
 _SETTING_NAMES = """action addr address algorithm annotation arch backend branch burst bytes chart checksum cidr claim
     class cluster component controller count database device directory dispatch domain driver effect email encoding
     engine env environment feature filter format fstype gate group host hostname image instance interface interval ipam
@@ -62,9 +64,9 @@ _WORD_OF_SETTING = re.compile(r"[\w./:@=+*-]+")
 _ASSIGNMENT = re.compile(r"""(?:export |- )?["']?(?P<name>[\w./-]+)["']?(?: *= *|: +|:$)(?!=*$(?<==))(?P<value>.*)""")
 _SECTION = re.compile(r"""\[[\w ."'/:\[\]-]+\]|---""")
 _SEPARATORS = re.compile(rf"""[\s,"']+|{_EXPANSION}""")
-_LINE_SETTING_NAMES = """alg arp audience blacklist bootloader cipher config console cpu expression governor hard id ip
-    iommu isolcpus lsm machine memory mitigation network node option owner pci pid plugin pstate rack reserved
-    retention scheduler security server soft storage suite taint team video"""
+_LINE_SETTING_NAMES = """alg arp audience blacklist bootloader cipher config console cpu datastore expression flavor
+    governor hard id ip iommu isolcpus lsm machine memory mitigation network node option owner pci pid plugin pool
+    pstate rack reserved retention scheduler security server soft storage suite taint team video"""
 """The last words of flags, kernel arguments and annotations that are settings."""
 _LINE_SETTINGS = frozenset(_LINE_SETTING_NAMES.split())
 _LOGIN_OR_COMMAND = re.compile(r"://|\S:\S+@(?!sha256:)|\b(?:RUN|PROGRAM|IMPORT)\b")
@@ -91,6 +93,11 @@ _TECHNICAL_WORD = re.compile(
 _ABBREVIATION = re.compile(r"IPv[46]|[kK][38]s")
 _WORD = re.compile(r"[A-Za-z0-9]{6,}")
 _SYLLABLE = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+")
+_UUID = re.compile(r"\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b", re.IGNORECASE)
+_RARE_PAIR = re.compile(
+    r"(?=q[a-tv-z]|[jvz][b-df-hj-np-tv-x]|[cfghkmpstvwx][jxz]|[b-df-hj-np-rtv-z]q|[fhkm][gkvw]|[wx][bdfgkmvw])"
+)
+"""Two letters that seldom follow each other in a word."""
 _UNREADABLE = re.compile(
     r"""
     [a-z]{25} | [A-Z]{25} | \d{21}  # too long for a word or a number
@@ -130,6 +137,16 @@ def is_public_text(name: str, text: str) -> bool:
 def is_public_name(text: str) -> bool:
     """Return whether a text that is known to be a name, an address, a choice or a condition clearly has no secret."""
     return not has_random_word(text) and (bool(_URL.fullmatch(text)) or not has_login_or_command(text))
+
+
+def without_url_tokens(message: str) -> str:
+    """Return a message about a URL without the random parts of its path. The rest shows what is wrong with it."""
+
+    def replace(path: re.Match[str]) -> str:
+        parts = (REDACTED if has_random_word(part) else part for part in path[2].split("/"))
+        return path[1] + "/".join(parts) if has_random_word(path[0]) else path[0]
+
+    return re.sub(r"(://[^\s/]+)(/[^\s,;]+)", replace, message)
 
 
 def has_login_or_command(text: str) -> bool:
@@ -193,7 +210,7 @@ def is_clearly_public(name: str, value: str) -> bool:
     text = without_certificates(value).strip()
     if text.lower() in SWITCHES or _LOCATION.fullmatch(text):
         return True
-    if may_name_secret(name):
+    if may_name_secret(name) or (":" in text and has_last_word(name, _USER_NAMES) and not text.startswith("system:")):
         return False
     if flag := _FLAG.fullmatch(text):
         return is_clearly_public(flag[1], flag[2])
@@ -228,18 +245,25 @@ def has_last_word(name: str, words: frozenset[str]) -> bool:
 
 def has_random_word(text: str) -> bool:
     """Return whether a text has a word that looks generated, as a token does. No key makes such a word public."""
-    words = _WORD.findall(_ABBREVIATION.sub(" ", _PUBLIC_DIGEST.sub(" ", without_certificates(text))))
-    return any(map(_is_random, set(words)))
+    rest = _ABBREVIATION.sub(" ", _PUBLIC_DIGEST.sub(" ", without_certificates(text)))
+    return bool(_UUID.search(rest)) or any(map(_is_random, set(_WORD.findall(rest))))
+
+
+def is_technical_word(word: str) -> bool:
+    """Return whether a word is the name of a device, a duration or an API version."""
+    return bool(_TECHNICAL_WORD.fullmatch(word))
 
 
 def _is_random(word: str) -> bool:
-    if _TECHNICAL_WORD.fullmatch(word):
+    if is_technical_word(word):
         return False
     syllables = _SYLLABLE.findall(word)
     numbers = sum(map(str.isdigit, syllables))
     usual_length = 3 if len(word) < 16 else 4  # A short name may consist of abbreviations.
     is_choppy = len(syllables) >= 4 and (numbers >= 2 or len(word) < usual_length * len(syllables))
-    return is_choppy or bool(_UNREADABLE.search(word))
+    letters = " ".join(syllables).lower() if len(word) >= 20 else word  # So may the capitals of a longer one.
+    is_odd = len(word) >= 10 and len(_RARE_PAIR.findall(letters)) >= 2
+    return is_choppy or is_odd or bool(_UNREADABLE.search(word))
 
 
 def _is_public_text(name: str, text: str) -> bool:

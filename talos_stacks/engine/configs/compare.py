@@ -80,6 +80,7 @@ class NodeDifference:
             "kind": change.kind,
             "secret": any(map(diff.is_redacted, sides.values())),
             **{side: value for side, value in sides.items() if value is not MISSING and not diff.is_redacted(value)},
+            **({"private": True} if any(diff.is_private(change, value) for value in sides.values()) else {}),
             "cause": self.cause(change) or None,
         }
 

@@ -1,25 +1,19 @@
-"""Remove the secrets from text that others have written: first the known values, then whatever looks like one."""
+"""Filter the text that others have written: mask the known secrets, and keep only what is clearly public."""
 
 import re
-from collections.abc import Iterator
-from typing import Any
+from collections.abc import Collection, Iterator
 
-from talos_stacks.core.secrets.formats import (
-    REDACTED,
-    cut_at_secret,
-    has_secret_object,
-    is_secret_key,
-    manifest_may_have_secret,
-    redact_private_keys,
-)
+from talos_stacks.core.secrets.formats import has_secret_object, manifest_may_have_secret
 from talos_stacks.core.secrets.masking import add_secrets, mask
 from talos_stacks.core.secrets.public import is_clearly_public
+from talos_stacks.core.secrets.public_log import public_log
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.paths import leaves, without_indexes
 from talos_stacks.machineconfig.placeholder import is_manifest_path
 from talos_stacks.machineconfig.redaction import is_hidden, is_public, secret_files
 
 _ASSIGNED = re.compile(r"""^[^=:\n]+[=:][ \t]*["']?(.+?)["']?$""", re.MULTILINE)
+_ETCD_MEMBER = re.compile(r'(?:member|peer)-id":"([0-9a-f]{14,16})"')
 
 
 def learn_secrets(config: str, applied: str) -> None:
@@ -53,17 +47,6 @@ def _secret_parts(manifest: str) -> Iterator[str]:
             yield from filter(manifest_may_have_secret, document.splitlines())
 
 
-def scrub(text: str) -> str:
-    """Return a text without secrets. Call this only after the last secret has become known."""
-    return "\n".join(map(cut_at_secret, redact_private_keys(mask(text)).split("\n")))
-
-
-def scrub_values(data: Any, name: str = "") -> Any:
-    """Scrub each string in JSON data, which keeps the data valid. ``name`` is its key."""
-    if isinstance(data, dict):
-        return {scrub(key): scrub_values(value, key) for key, value in data.items()}
-    if isinstance(data, list):
-        return [scrub_values(item, name) for item in data]
-    if not isinstance(data, str):
-        return data
-    return REDACTED if is_secret_key(name) and not is_clearly_public(name, data) else scrub(data)
+def public_text(text: str, names: Collection[str]) -> str:
+    """Return a log or a message for the archive. Call this only after the last secret has become known."""
+    return public_log(mask(text), {*names, *_ETCD_MEMBER.findall(text)})

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Generic, Literal, TypeVar
 
-from talos_stacks.findings import Finding, merge_by_node
+from talos_stacks.findings import Finding, format_path, merge_by_node
 from talos_stacks.machineconfig.checks import (
     addresses,
     argument_conflicts,
@@ -404,6 +404,7 @@ def check_all(
     are verified only with ``sources``, the files that the patches were rendered from.
     """
     in_patches = list(patch_findings(topology, patches, (*PATCH_CHECKS, *WARNING_CHECKS)))
+    in_patches += secrets.check_stack_file_secrets(topology, itertools.chain.from_iterable(patches.values()))
     patch_warnings = [finding for finding in in_patches if finding.check in _WARNING_IDS]
     findings = [finding for finding in in_patches if finding.check not in _WARNING_IDS]
     findings += (*final_findings(topology, patches, findings, sources), *patch_warnings)
@@ -434,7 +435,9 @@ def check_secret_values(topology: Topology, patches: Mapping[str, Sequence[Patch
 def finding_key(finding: Finding) -> str:
     """Identify a finding about at most one node, whichever file causes it. The key reveals no value."""
     nodes = finding.location.nodes if SCOPES.get(finding.check) == "node" else ()
-    return hashlib.sha256(" ".join((finding.check, *nodes, finding.message)).encode()).hexdigest()[:16]
+    is_in_stack_file = finding.check == secrets.IN_PLAINTEXT and finding.location.is_in_stack_file
+    message = format_path(finding.location.path) if is_in_stack_file else finding.message
+    return hashlib.sha256(" ".join((finding.check, *nodes, message)).encode()).hexdigest()[:16]
 
 
 def split_findings(

@@ -1,6 +1,6 @@
 """Check the machine secrets and encryption keys of a config, and that no secret ends up in plaintext."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
 
@@ -10,7 +10,7 @@ from talos_stacks.machineconfig.checks.node_patches import NodePatches, PatchPar
 from talos_stacks.machineconfig.config_images import kubernetes_images
 from talos_stacks.machineconfig.final_config import FinalConfig, sizing_bundle
 from talos_stacks.machineconfig.layers import MANIFESTS
-from talos_stacks.machineconfig.model import Entry, parse
+from talos_stacks.machineconfig.model import Entry, Patch, parse
 from talos_stacks.machineconfig.paths import MAIN, format_config_path, leaves
 from talos_stacks.machineconfig.placeholder import with_all_markers
 from talos_stacks.machineconfig.redaction import (
@@ -22,7 +22,8 @@ from talos_stacks.machineconfig.redaction import (
 from talos_stacks.machinery.encryption import ENCRYPTION_KIND, IDENTITY, provider_names
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, document_paths_of
 from talos_stacks.machinery.releases.talos_features import uses_documents
-from talos_stacks.topology import tpm_error
+from talos_stacks.topology import Topology, plaintext_secrets, tpm_error
+from talos_stacks.topology.loader import cluster_keys
 
 IN_PLAINTEXT, MARKER = "secret-in-clear", "secret-marker"
 _AESCBC_KEY = ("cluster", "aescbcEncryptionSecret")
@@ -70,7 +71,7 @@ def check_kubernetes_secrets(final: FinalConfig) -> Iterator[Finding]:
 
 
 def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
-    """Reject a plaintext value in a patch that looks like a secret, judging by its key, name or format."""
+    """Reject a plaintext value in a patch or in the stack file that is a secret, judging by its name or format."""
     for part in node_patches.parts:
         for entry in _plaintext_secrets(part.patch.text)[part.index]:
             path = format_config_path(part.document.qualified_name, entry.path)
@@ -78,6 +79,13 @@ def check_plaintext_secrets(node_patches: NodePatches) -> Iterator[Finding]:
             message = f"{join_names(subjects)} {'contains' if len(subjects) == 1 else 'contain'} a plaintext secret"
             hint = 'this file is under version control, so use {{ secret("...") }} in a file ending in .j2'
             yield replace(node_patches.finding(part, entry, message, hint), value="")
+
+
+def check_stack_file_secrets(topology: Topology, patches: Iterable[Patch]) -> Iterator[Finding]:
+    """Yield the findings of ``check_plaintext_secrets`` about the topology, wherever it was written."""
+    names = {name for patch in patches for name in patch.secrets}  # A patch can take a secret's name from the data.
+    for finding in plaintext_secrets.find_plaintext_secrets(topology.settings, cluster_keys(topology.settings), names):
+        yield replace(finding, check=IN_PLAINTEXT, blocks_if_new=True)
 
 
 def check_secret_markers(node_patches: NodePatches) -> Iterator[Finding]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from talos_stacks.core.secrets.public import is_clearly_public
+from talos_stacks.core.secrets.public import is_public_text
 from talos_stacks.machinery.arguments import MANAGED_ARGUMENTS
 from talos_stacks.machinery.contract import release_of
 from talos_stacks.machinery.releases.talos_features import accepts_argument_lists
@@ -100,7 +100,7 @@ class ComponentConverter:
             hint = "remove it, or waive this to drop the variable"
             message = "is an environment variable, which cannot be set for etcd on Talos"
             self.out.reject(variable.location, variable.name, message, hint, name)
-        elif not is_clearly_public(variable.name, variable.value):
+        elif not is_public_text(variable.name, variable.value):
             self.out.reject_secret(variable.location, variable.name, name)
         else:
             path = ("cluster", section, "env", variable.name)

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, override
 
-from talos_stacks.core.secrets.formats import assigns_secret, has_credential, has_secret_format
+from talos_stacks.core.secrets.formats import assigns_secret, has_credential
 from talos_stacks.core.trees import walk
 from talos_stacks.findings import NOTHING, Finding, Location, did_you_mean, show
 from talos_stacks.migration.yaml_writer import Commented
@@ -131,7 +131,7 @@ def holds_secret(name: str, value: object) -> bool:
         if isinstance(text, str) and text:
             key = next(key for key in reversed(path) if isinstance(key, str))
             is_named = assigns_secret(f"{key}={text}") or not _SECRET_SETTINGS.isdisjoint(path)
-            if is_named or has_credential(text) or has_secret_format(text):
+            if is_named or has_credential(text):
                 return True
     return False
 

@@ -6,8 +6,7 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
-from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
-from talos_stacks.machineconfig.placeholder import child_type_of
+from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of, type_at
 from talos_stacks.machineconfig.provenance.trace import MISSING
 from talos_stacks.machineconfig.redaction import is_machine_secret
 from talos_stacks.machinery import ConfigError, parse_configuration
@@ -15,7 +14,7 @@ from talos_stacks.machinery.documents import V1ALPHA1_KIND
 from talos_stacks.machinery.fields import FIELD_MAPPINGS, v1alpha1_field_of
 from talos_stacks.machinery.moved_fields import OPTIONAL_KINDS
 from talos_stacks.machinery.patches import apply_patches, read_patch
-from talos_stacks.machinery.structure import DOCUMENTS, V1ALPHA1, Field, ListOf, Struct, Type
+from talos_stacks.machinery.structure import Field, ListOf, Struct
 from talos_stacks.machinery.yaml.emit import dump
 
 DELETE = {"$patch": "delete"}
@@ -140,14 +139,6 @@ class _Differ:
         if isinstance(before, list) and is_appendable(self.title, path, after) and after[: len(before)] == before:
             return None, after[len(before) :]
         return DELETE, after
-
-
-def type_at(title: str, path: Path) -> Type | None:
-    """Return the Talos type at a path of a document, or None if it is unknown."""
-    kind: Type | None = V1ALPHA1 if title == MAIN else DOCUMENTS.get(kind_of(title))
-    for step in path:
-        kind = child_type_of(kind, step)
-    return kind
 
 
 def _field_at(title: str, path: Path) -> Field | None:

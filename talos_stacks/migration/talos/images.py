@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from talos_stacks.machineconfig.paths import MAIN, all_at, leaves
+from talos_stacks.machineconfig.public_values import is_public_value
 from talos_stacks.machineconfig.schematic import FactoryInstaller, Schematic
 from talos_stacks.machinery.releases.talos_features import lacks_official_installer
 from talos_stacks.machinery.releases.versions import ImageRef, Version
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.machine import Machine
-from talos_stacks.migration.talos.public_values import is_public_value
 from talos_stacks.topology import IMAGE_FACTORY, Image
 from talos_stacks.topology.images import OFFICIAL_INSTALLER
 from talos_stacks.topology.topology import DEFAULT_IMAGE

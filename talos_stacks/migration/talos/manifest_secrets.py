@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from talos_stacks.core.secrets.formats import is_sensitive_name, manifest_may_have_secret
-from talos_stacks.core.secrets.public import has_last_word, has_random_word
+from talos_stacks.core.secrets.public import has_random_word
 from talos_stacks.machineconfig.embedded_yaml import DOCUMENT_START, holds_yaml, literal_block, properties_of
 from talos_stacks.machineconfig.kubernetes_secrets import ManifestValue, mappings_in, secrets_of, values_of
 from talos_stacks.machineconfig.placeholder import placeholder, substitute_in_manifest
@@ -21,7 +21,6 @@ _MAX_SPANS_IN_OBJECT = 100
 _MAX_SPANS_IN_MANIFEST = 300
 """The same limits for an object and a whole manifest. Each secret takes a call of Pulumi, and room in its config."""
 _FLAG = re.compile(r"--?([A-Za-z][\w.-]*)=(?=.)")
-_DIGEST_NAMES = frozenset(("checksum", "image", "revision", "tag", "version"))
 _DOCUMENT = re.compile(r"(?:---\s+)?(\S(?:.*\S)?)\s*", re.DOTALL)
 
 
@@ -103,8 +102,7 @@ class _Finder:
                 if isinstance(key, ScalarNode) and self.known.names_in(key.value):
                     by_start[key.start_mark.index] = [self._span_of(key, ("manifest", "key"))]
             for value in values_of(root):
-                has_token = value.is_free_text and not _is_digest(value) and has_random_word(value.entry.text)
-                if value.may_be_secret or has_token or self.known.names_in(value.entry.text):
+                if not value.is_public or self.known.names_in(value.entry.text):
                     by_start[value.entry.node.start_mark.index] = self._spans_of(value)
         spans = [*(span for own in by_start.values() for span in own), *self._secret_comments(roots)]
         return sorted(spans, key=lambda span: span.start)
@@ -161,11 +159,6 @@ class _Finder:
                 if is_in_secret or is_suspect or self.known.names_in(comment[1]):
                     yield SecretSpan(*comment.span(1), ("manifest", "comment"), comment[1])
             position = end
-
-
-def _is_digest(value: ManifestValue) -> bool:
-    """Return whether a value names a revision, such as an image's tag or the checksum that Helm adds to a pod."""
-    return has_last_word(value.label, _DIGEST_NAMES) or value.label.startswith("checksum/")
 
 
 def _keys_of(root: Entry) -> Iterator[Node]:

@@ -9,10 +9,10 @@ from typing import Any
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.paths import kind_of
 from talos_stacks.machineconfig.placeholder import has_placeholder
+from talos_stacks.machineconfig.public_values import is_public_value
 from talos_stacks.migration.talos.derive_patches import PatchSetting
 from talos_stacks.migration.talos.included_files import is_long_text, is_manifest
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
-from talos_stacks.migration.talos.public_values import is_public_value
 from talos_stacks.migration.talos.units import Unit
 from talos_stacks.migration.yaml_writer import Expression, literal
 from talos_stacks.topology import Node

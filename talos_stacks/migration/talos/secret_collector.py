@@ -9,14 +9,13 @@ from talos_stacks.core.secrets.formats import manifest_may_have_secret, without_
 from talos_stacks.core.secrets.public import has_random_word
 from talos_stacks.findings import Path, secret_placeholder
 from talos_stacks.machineconfig.embedded_yaml import has_only_yaml_characters
-from talos_stacks.machineconfig.paths import MAIN
+from talos_stacks.machineconfig.paths import MAIN, type_at
+from talos_stacks.machineconfig.public_values import is_public_value
 from talos_stacks.machinery.structure import Scalar, Struct
 from talos_stacks.machinery.yaml.spans import Comments
-from talos_stacks.migration.talos.derive_patches import type_at
 from talos_stacks.migration.talos.included_files import IncludedFiles, is_long_text, is_manifest
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.manifest_secrets import find_secret_spans, with_references
-from talos_stacks.migration.talos.public_values import is_public_value
 from talos_stacks.migration.yaml_writer import Expression, SecretReference
 from talos_stacks.topology.secret_names import CLUSTER_CREDENTIALS, PROGRAM_CREDENTIALS
 from talos_stacks.topology.stackfile import PARTS

@@ -9,7 +9,7 @@ from typing import Any
 
 from talos_stacks.findings import Path
 from talos_stacks.machineconfig.link_settings import INTERFACES, LINK_KINDS
-from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of
+from talos_stacks.machineconfig.paths import MAIN, Documents, kind_of, type_at
 from talos_stacks.machinery.structure import Scalar
 from talos_stacks.migration.talos.derive_patches import (
     ORDERED_KINDS,
@@ -19,7 +19,6 @@ from talos_stacks.migration.talos.derive_patches import (
     is_appendable,
     is_replaced,
     settings_in,
-    type_at,
 )
 from talos_stacks.migration.talos.machine import Machine
 

@@ -8,6 +8,7 @@ import pytest
 
 from talos_stacks.machineconfig.diff import parse_documents
 from talos_stacks.machineconfig.paths import MAIN, leaves, without_indexes
+from talos_stacks.machineconfig.public_values import is_public_value
 from talos_stacks.machineconfig.redaction import is_public
 from talos_stacks.machineconfig.schematic import Schematic
 from talos_stacks.machinery import parse_configuration
@@ -16,7 +17,6 @@ from talos_stacks.migration.talos import Machine
 from talos_stacks.migration.talos.images import derive_images
 from talos_stacks.migration.talos.known_secrets import KnownSecrets
 from talos_stacks.migration.talos.manifest_secrets import find_secret_spans
-from talos_stacks.migration.talos.public_values import is_public_value
 from talos_stacks.migration.talos.secret_collector import SecretCollector
 from talos_stacks.topology import Image
 from tests.canaries.fields import fields_of

@@ -202,7 +202,9 @@ class Group:
 
     machines: tuple[str, ...]
     changes: tuple[Mapping[str, Any], ...]
-    """Each has ``path``, ``kind``, ``secret``, ``cause`` (file and line), and ``old`` and ``new`` unless redacted."""
+    """Each has ``path``, ``kind``, ``secret``, ``cause`` (file and line), and ``old`` and ``new`` unless redacted.
+
+    The page omits the values of one with ``private``."""
     only: str | None = None
     """``old`` or ``new`` if the nodes exist on that side only."""
 

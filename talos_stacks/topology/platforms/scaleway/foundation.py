@@ -13,6 +13,7 @@ from talos_stacks.topology.loader import TopologyError
 from talos_stacks.topology.marks import NO_REVIEW
 from talos_stacks.topology.model import Exclusive, Model, reject
 from talos_stacks.topology.parsing import Draft, parse, run_rules
+from talos_stacks.topology.plaintext_secrets import find_plaintext_secrets
 from talos_stacks.topology.platforms.scaleway import PLATFORM
 from talos_stacks.topology.platforms.scaleway.rules import (
     addresses_to_reserve,
@@ -364,6 +365,7 @@ def load_foundation(raw: object) -> Foundation:
     errors, root = parse(draft, FoundationRoot)
     if root is not None:
         errors += run_rules(RULES, root.foundation, draft)[0]
+    errors += find_plaintext_secrets(draft.raw, key_tree(FoundationRoot))
     misplaced = find_misplaced(draft.raw, key_tree(FoundationRoot))
     if errors or misplaced or root is None:
         raise TopologyError(with_misplaced(misplaced, dict.fromkeys(errors)))

@@ -1,4 +1,4 @@
-"""Decide which texts an import may write to a file. It encrypts every text that is not clearly public, under any key.
+"""Decide which texts of a machine config are clearly public. An import encrypts the others, and a plan hides them.
 
 The tables list only what is public, so a key that they lack costs readability and never leaks a secret.
 """
@@ -9,10 +9,10 @@ from collections.abc import Collection
 from talos_stacks.core.secrets.public import has_login_or_command, is_public_name, is_public_text, may_name_secret
 from talos_stacks.core.trees import is_within
 from talos_stacks.findings import Path
-from talos_stacks.machineconfig.paths import setting_of, without_indexes
+from talos_stacks.machineconfig.paths import setting_of, type_at, without_indexes
 from talos_stacks.machineconfig.redaction import is_hidden, is_public
 from talos_stacks.machinery.structure import Struct
-from talos_stacks.migration.talos.derive_patches import type_at
+from talos_stacks.machinery.yaml.entries import parse_entries
 
 _OPAQUE_FIELDS = "device devices digest duidv6 hardwareAddr image match modalias model permanentAddr serial uuid wwid"
 """The fields of Talos that identify hardware or an image. Their values look random, and are public."""
@@ -61,8 +61,26 @@ def is_public_value(title: str, path: Path, text: str, names: Collection[str] = 
     if is_name:
         return is_public_name(text)
     if name == "extraKernelArgs":
-        return all(
-            is_public_name(word) if _KERNEL_FLAG.fullmatch(word) else is_public_text("", word) for word in text.split()
-        )
+        return _is_public_kernel_argument(text)
     is_program = path[-2:] in (("command", 0), ("entrypoint", 0)) and " " not in text
     return is_public_text("name" if is_program else name, text)
+
+
+def is_public_schematic(text: str) -> bool:
+    """Return whether the kernel arguments, META values and overlay options of a schematic clearly have no secret."""
+    for entry in (entry for root in parse_entries(text) for entry in root.walk() if entry.text):
+        name = next(part for part in reversed(entry.path) if isinstance(part, str))
+        if name == "extraKernelArgs":
+            is_shown = _is_public_kernel_argument(entry.text)
+        elif name == "value" or "options" in entry.path:
+            is_shown = is_public_text(name, entry.text)
+        else:
+            is_shown = is_public_name(entry.text)
+        if not is_shown:
+            return False
+    return True
+
+
+def _is_public_kernel_argument(text: str) -> bool:
+    words = text.split()
+    return all(is_public_name(word) if _KERNEL_FLAG.fullmatch(word) else is_public_text("", word) for word in words)
