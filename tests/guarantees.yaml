@@ -25,6 +25,9 @@ Updates:
   - text: A node stays up if its hook fails, and each `before` hook that has begun is followed by its `after` hook.
     every_run:
       - lifecycle/hooks/test_outages.py::test_node_stays_up_if_a_hook_fails
+      - lifecycle/hooks/test_outages.py::test_failed_hook_stops_all_but_the_repair_of_a_node_without_pods
+      - lifecycle/hooks/test_outages.py::test_run_calls_what_it_owes_while_kubernetes_is_down_and_only_once
+      - e2e/test_upgrade.py::test_plain_pulumi_waits_for_the_hooks_that_its_failed_update_owes
       - lifecycle/hooks/test_outages.py::test_outage_that_a_killed_run_has_left_ends_before_the_next_begins
       - e2e/test_upgrade.py::test_reverted_files_undo_an_upgrade_that_was_killed_in_its_first_reboot
       - e2e/test_upgrade.py::test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time_limit

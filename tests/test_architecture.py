@@ -215,7 +215,7 @@ OTHER_PROGRAMS = {
     "project/git_ignore.py": "Git",
     "project/install_packages.py": "pip or uv",
     "engine/tools/language_host.py": "the Pulumi program",
-    "engine/ports/port_keeper.py": "the port keeper",
+    "engine/engine.py": "the keepers of ports and hooks",
     "engine/launcher.py": "the witness",
     "engine/tools/build.py": "Go",
     "engine/wrappers/run.py": "talosctl and kubectl",

@@ -53,7 +53,7 @@ def generate() -> str:
     _allow_outputs(definitions)
     definitions[bare_metal.PLATFORM.node.__name__]["properties"]["machine"] = _MACHINE
     for key, schema in definitions["Hooks"]["properties"].items():
-        if key != "timeout":
+        if key not in ("secrets", "timeout"):
             schema[_PYTHON_TYPE] = "Sequence[str] | HookFunction"
     names = ["Topology"]
     for name in names:

@@ -28,7 +28,7 @@ def check_cluster_secrets(plan: RenderedStack, known: KnownFindings, resources: 
     if current_program().instructions.is_deletion_check or current_program().instructions.is_rehearsal_base:
         return
     topology = plan.topology
-    lookups = dict.fromkeys(plan.secrets, known.values.has_value)
+    lookups = dict.fromkeys(plan.needed_secrets, known.values.has_value)
     lookups |= dict.fromkeys(program_credentials(topology), partial(_is_in_state, resources))
     if is_rebuilding(plan.config):  # The cluster runs, but no state says with which values.
         lookups = {}

@@ -188,7 +188,7 @@ def prepare(
     errors: list[Finding | str] = [*other_errors, *patch_errors, *validation.errors, *check_lifecycle_plugin()]
     if rendered is not None:
         credentials, variables = _platform_requirements(rendered.topology, opts)
-        errors += missing_secrets(config, {**rendered.secrets, **credentials})
+        errors += missing_secrets(config, {**rendered.needed_secrets, **credentials})
         errors += check_redfish_extra(rendered.topology)
         errors += check_rebuildable(rendered.topology) if is_rebuilding(config) else ()
         errors += check_environment(variables, os.environ)

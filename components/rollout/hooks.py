@@ -16,7 +16,6 @@ import pulumi
 
 from talos_stacks.clients.talos import Credentials, NotReady
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.hooks.spec import Result
 from talos_stacks.lifecycle.inspection.recorded_machines import RecordedMachines
 from talos_stacks.lifecycle.node.spec import NodeRef, NodeTask
 from talos_stacks.lifecycle.node.task_inputs import task_fields
@@ -35,7 +34,6 @@ lazy from talos_stacks.lifecycle.node.losses import describe_erased_disks
 
 from ..relay.trust import NodeTrust
 from ..runtime.messages import as_run_error
-from ..runtime.sdk import at_end_of_run
 from ..runtime.unknown import await_known
 from .config_apply import ConfigHooks
 from .context import (
@@ -327,19 +325,12 @@ class Rollout:
         if self._state.memberships - self._context.held - {node.name for node in self._topology.nodes}:
             await self.check_drains()
 
-    async def abandon_hooks_at_end(self) -> None:
-        """Run the user's hooks that are still owed when the program ends, which they are only after a failure."""
-        if not (self._topology.rollout.hooks.commands and self._state.has_cluster(self._topology)):
-            return
-        hooks = (await self.probe.gates()).hooks
+    def is_changing(self, name: str) -> bool:
+        return self._gates.scheduler.is_changing(name)
 
-        async def abandon() -> None:
-            is_paused = self.time_limit.has_passed and not self._gates.scheduler.has_failed
-            await hooks.abandon_rollout(
-                self._gates.scheduler.is_changing, Result.INTERRUPTED if is_paused else Result.FAILED
-            )
-
-        at_end_of_run(abandon)
+    def is_paused(self) -> bool:
+        """Return whether nothing but the time limit stops this update."""
+        return self.time_limit.has_passed and not self._gates.scheduler.has_failed
 
     async def report_faults(self) -> None:
         """Warn about each part of a config that is not in effect. Call this once every node has finished."""

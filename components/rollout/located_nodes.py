@@ -36,7 +36,6 @@ from talos_stacks.state.deployed import DeployedState
 from talos_stacks.topology import Node, Topology
 
 from ..runtime.messages import log_info
-from ..runtime.sdk import at_end_of_run
 from .context import NodeRegistry, RolloutContext, log_progress
 from .gates import Gates
 from .hook_pairs import start_heartbeat
@@ -171,8 +170,6 @@ class LocatedNodes:
     async def _clear_obstacles(self, changing: Collection[str]) -> None:
         """Remove dead retiring nodes and leftover cordons, as any update does first. A drain would wait for them."""
         topology, addresses = self._topology, self._addresses
-        if topology.rollout.hooks.commands:  # A failure here ends the program before the rest of the rollout exists.
-            at_end_of_run(self._abandon_hooks)
         nodes = tuple(self._located(node) for node in topology.nodes if node.name in addresses)
         for node in topology.retiring:
             if node.name in addresses:
@@ -181,10 +178,6 @@ class LocatedNodes:
             await remove_leftover_cordons(
                 staying, self._control_planes, self._credentials, log_progress, Occasion.BEFORE_UPDATE
             )
-
-    async def _abandon_hooks(self) -> None:
-        if self._node_gates:
-            await self._node_gates.hooks.abandon_rollout()
 
     @property
     def _control_planes(self) -> list[NodeRef]:

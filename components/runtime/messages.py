@@ -1,18 +1,14 @@
 """What the program reports through Pulumi: progress, notes, hints and the phrases that they share."""
 
 import contextlib
-import signal
-import threading
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import cache
 from typing import Any
 
-import grpc
 import pulumi
 from pulumi.runtime import config, settings
 from pulumi.runtime._callbacks import _CallbackServicer
 from pulumi.runtime.proto import engine_pb2
-from pulumi.runtime.proto.resource_pb2 import SupportsFeatureRequest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 
 from talos_stacks.core import run_log
@@ -26,14 +22,12 @@ from talos_stacks.state.report import is_report_requested
 from talos_stacks.topology import Node, Topology
 
 from .registry import current_program
-from .sdk import is_dry_run
+from .sdk import is_dry_run, when_interrupted
 
 _MAX_NAMES = 5
 _ENDPOINT_MANUAL = "docs/how-to/networking.md#kubernetes-api-endpoint"
 ERASURE_MANUAL = "docs/reference/changes.md#what-an-update-may-erase"
 _INTERRUPTED = "the update was interrupted, and a node may stay cordoned; run `pulumi up` again to continue"
-_PROBE_SECONDS = 2
-"""The language host kills the program five seconds after its signal."""
 
 
 def name_list(names: Iterable[str]) -> str:
@@ -102,27 +96,9 @@ def as_run_error(*kinds: type[Exception]) -> Iterator[None]:
 
 
 def warn_when_interrupted() -> None:
-    """Log a warning before SIGINT ends the program, if Pulumi is still running steps.
-
-    The language host also sends SIGINT after a failure. But by then, Pulumi has waited for all steps and has stopped
-    its resource monitor (``Execute`` in pkg/resource/deploy/deployment_executor.go).
-    """
-    monitor = settings.get_monitor()
-    if not isinstance(monitor, ResourceMonitorStub) or is_dry_run():
-        return
-    # A command prints its own summary. The signals of an inline program belong to its caller.
-    if current_program().instructions.relays_messages or threading.current_thread() is not threading.main_thread():
-        return
-    previous = signal.getsignal(signal.SIGINT)
-
-    def warn_and_resend(number: int, _: object) -> None:
-        signal.signal(number, previous)
-        with contextlib.suppress(grpc.RpcError):
-            monitor.SupportsFeature(SupportsFeatureRequest(), timeout=_PROBE_SECONDS)
-            pulumi.log.warn(_INTERRUPTED)
-        signal.raise_signal(number)
-
-    signal.signal(signal.SIGINT, warn_and_resend)
+    """Log a warning before SIGINT ends the program, unless a command prints its own summary."""
+    if not (is_dry_run() or current_program().instructions.relays_messages):
+        when_interrupted(lambda: pulumi.log.warn(_INTERRUPTED))
 
 
 def address_messages() -> None:

@@ -4,15 +4,18 @@ import asyncio
 import atexit
 import contextlib
 import os
+import signal
 import sys
+import threading
 import warnings
 from collections.abc import Awaitable, Callable, Mapping
 from types import TracebackType
 from typing import Any
 
+import grpc
 import pulumi
 from pulumi.runtime import _depends_on, mocks, resource, rpc, settings, stack
-from pulumi.runtime.proto.resource_pb2 import RegisterResourceOutputsRequest
+from pulumi.runtime.proto.resource_pb2 import RegisterResourceOutputsRequest, SupportsFeatureRequest
 from pulumi.runtime.proto.resource_pb2_grpc import ResourceMonitorStub
 from pulumi.runtime.proto.source_pb2 import StackTrace
 from pulumi.runtime.sync_await import _sync_await
@@ -42,6 +45,8 @@ _wait_for_pulumi = stack._wait_for_shutdown
 _TORN_READ = "failed to load checkpoint: EOF"
 """A file backend truncates the checkpoint's attributes file in each write (``setAttrs`` in gocloud.dev's fileblob)."""
 _PAUSES = (0.02, 0.1, 0.25, 0.5, 1.0, 2.0)
+_PROBE_SECONDS = 2
+"""The language host kills the program five seconds after its signal."""
 
 
 def require_pulumi_version() -> None:
@@ -159,6 +164,28 @@ async def resolve_depends_on(opts: pulumi.ResourceOptions) -> set[pulumi.Resourc
 def parallel_steps() -> int:
     """Return how many steps Pulumi runs at once, which is its ``--parallel``, or 0 if that is unknown."""
     return max(settings.SETTINGS.parallel or 0, 0)
+
+
+def when_interrupted(action: Callable[[], object]) -> None:
+    """Call a function before SIGINT ends the program, if Pulumi is still running steps.
+
+    The language host also sends SIGINT after a failure. But by then, Pulumi has waited for all steps and has stopped
+    its resource monitor (``Execute`` in pkg/resource/deploy/deployment_executor.go).
+    """
+    monitor = settings.get_monitor()
+    # The signals of an inline program belong to its caller.
+    if not isinstance(monitor, ResourceMonitorStub) or threading.current_thread() is not threading.main_thread():
+        return
+    previous = signal.getsignal(signal.SIGINT)
+
+    def act_and_resend(number: int, _: object) -> None:
+        signal.signal(number, previous)
+        with contextlib.suppress(grpc.RpcError):
+            monitor.SupportsFeature(SupportsFeatureRequest(), timeout=_PROBE_SECONDS)
+            action()
+        signal.raise_signal(number)
+
+    signal.signal(signal.SIGINT, act_and_resend)
 
 
 def hide_interrupt_traceback() -> None:

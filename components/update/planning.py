@@ -22,6 +22,7 @@ from ..inputs.topology import load_settings, read_given
 from ..runtime.messages import name_list
 from ..runtime.registry import current_program
 from ..runtime.sdk import is_dry_run, require_pulumi_version, resolve_depends_on
+from .owed_hooks import OwedHooks, prepare_hooks
 from .own_parts import MachineSteps, check_machines, with_own_parts
 from .state_loader import StateLoader
 
@@ -78,6 +79,7 @@ class Planning:
             self.topology = load_settings(given.draft())
             source = read_secrets_source(self.topology, self._config)
             self.secrets_source = args.secrets._args.source if args.secrets else source
+        self.owed_hooks: OwedHooks | None = None
         self.options = opts
         """The options of the cluster's component. It cannot wait for a machine that waits for its state."""
         if self._held and opts:
@@ -92,6 +94,7 @@ class Planning:
     async def finish(self, loader: StateLoader) -> tuple[RenderedStack, DeployedState]:
         """Wait for the state, for the steps of the program's machines, and for the Outputs."""
         deployed = await loader.load(self.topology, self.secrets_source)
+        self.owed_hooks = await prepare_hooks(self.topology, self._config, deployed)
         given = self._given
         last = stored_topology(deployed.resources) or deployed_settings(deployed)
         deployed = await self._change_machines(deployed, loader, last)
@@ -109,6 +112,8 @@ class Planning:
             )
             plan = with_own_parts(plan, self._args.secrets, self._args.images)
             loader.addresses.use(plan.topology)
+            if self.owed_hooks:
+                self.owed_hooks.follow_state(deployed)
         _announce_unknown(plan.unknown, self._config.unknown)
         postponed = await resolve_depends_on(self._opts) if self._held and self._opts else ()
         dependencies = {*settings.resources, *secret_sources, *postponed}
@@ -121,6 +126,8 @@ class Planning:
         if self._held and deployed.memberships:
             topology = load_settings(given.draft(last))
             loader.addresses.use(topology)  # The gates reach the nodes as the last update did.
+            if self.owed_hooks:
+                self.owed_hooks.follow_state(deployed)
         check_machines(given, self._held, topology, deployed)
         if self._held is None:
             return deployed

@@ -108,6 +108,11 @@ def inherited_log() -> Path | None:
     return Path(path) if path else None
 
 
+def active_log() -> Path | None:
+    """Return the log to which a record would go now. All processes of a run have the same one."""
+    return _handler.locate()
+
+
 def current_log(folder: Path, command: str) -> Path:
     """Return the open log if it is in this folder, and otherwise a new one."""
     inherited = inherited_log()

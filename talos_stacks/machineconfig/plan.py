@@ -76,6 +76,12 @@ class Plan:
                 files.setdefault(name, patch.file)
         return files
 
+    @property
+    def needed_secrets(self) -> Mapping[str, str]:
+        """The name of each secret that a patch or a hook uses, with its first user."""
+        of_hooks = self.topology.rollout.hooks.secrets.items()
+        return {**{name: f"rollout.hooks.secrets.{variable}" for variable, name in of_hooks}, **self.secrets}
+
     @cached_property
     def bootstrap_objects(self) -> ObjectsByManifest:
         """The objects of ``bootstrap_manifests``, with placeholders for secrets. They must not be modified."""

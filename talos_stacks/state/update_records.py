@@ -82,7 +82,7 @@ HAD_ENTRIES = "hadManifestEntries"
 KNOWN_FINDINGS = "knownFindings"
 """The output beside ``BEGUN`` that has the keys of the findings that the cluster has run with."""
 LAST_HOOKS = "lastHooks"
-"""The output beside ``BEGUN`` that has the last command of each hook that can be owed, for a revert that removes it."""
+"""The secret output beside ``BEGUN`` with the commands that can be owed after the stack has changed its hooks."""
 
 
 @dataclass(frozen=True)

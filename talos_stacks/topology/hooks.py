@@ -2,12 +2,14 @@
 
 import re
 import shlex
+from collections.abc import Sequence
 from typing import Annotated
 
 from pydantic import AfterValidator, BeforeValidator, Field, StrictStr
 
+from talos_stacks.core.secrets.public import public_command
 from talos_stacks.topology.model import Model, reject
-from talos_stacks.topology.types import Integer
+from talos_stacks.topology.types import Integer, secret_name, with_pattern
 
 VARIABLES = ("HOOK_NAME", "HOOK_CLUSTER", "HOOK_NODE", "HOOK_ADDRESS", "HOOK_REASON", "HOOK_RESULT")
 _LIST_HINT = "list the program and each argument, as in [kubectl, get, nodes]"
@@ -30,19 +32,28 @@ def _argument(text: object) -> str:
     return text
 
 
+def has_script(arguments: Sequence[str]) -> bool:
+    """Return whether a command gives a shell its script, as [sh, -c, SCRIPT] does."""
+    return any(re.fullmatch(r"-[a-z]*c", argument) for argument in arguments)
+
+
 def _command(arguments: tuple[str, ...]) -> tuple[str, ...]:
     if not arguments or not arguments[0]:
         reject("names no program", _LIST_HINT)
     if " " in arguments[0]:
         reject("begins with a shell line, but no shell runs a hook", _LIST_HINT)
-    has_script = any(re.fullmatch(r"-[a-z]*c", argument) for argument in arguments)  # as in [sh, -c, SCRIPT]
-    if not has_script and (variable := re.search(r"\$\{?(HOOK_\w+|KUBECONFIG)", " ".join(arguments))):
+    if not has_script(arguments) and (variable := re.search(r"\$\{?(HOOK_\w+|KUBECONFIG)", " ".join(arguments))):
         reject("has a shell variable, but no shell runs a hook", f"write it as $({variable[1]})")
     return arguments
 
 
 Command = Annotated[
     tuple[Annotated[StrictStr, BeforeValidator(_argument)], ...], BeforeValidator(_not_a_line), AfterValidator(_command)
+]
+_VARIABLE_HINT = "use letters, digits and _, and neither KUBECONFIG nor a name that starts with a digit or HOOK_"
+Variable = Annotated[
+    str,
+    *with_pattern(r"(?!HOOK_|KUBECONFIG$)[A-Za-z_][A-Za-z0-9_]*", "a valid variable name", _VARIABLE_HINT, "WEBHOOK"),
 ]
 
 
@@ -57,6 +68,8 @@ class Hooks(Model):
     """Runs once the node and its workloads are back, or its outage has failed. The next node waits for it."""
     after_rollout: Command | None = None
     """Runs once, after the last node or after a failure."""
+    secrets: dict[Variable, Annotated[str, *secret_name("chatWebhook")]] = Field(default_factory=dict)
+    """The environment variables that hold a stack secret, each with the name of its secret."""
     timeout: Annotated[Integer, Field(ge=1)] = 600
     """How long each command may run, in seconds."""
 
@@ -72,5 +85,5 @@ class Hooks(Model):
         return {key: arguments for key, arguments in commands.items() if arguments}
 
     def describe(self) -> list[str]:
-        """Return one line for each command, as a plan shows it."""
-        return [f"{key}: {shlex.join(arguments)}" for key, arguments in self.commands.items()]
+        """Return one line for each command, as a plan shows it: with only what is clearly public."""
+        return [f"{key}: {shlex.join(public_command(arguments))}" for key, arguments in self.commands.items()]

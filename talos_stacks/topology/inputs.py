@@ -575,6 +575,8 @@ class HooksArgs:
     """Runs once the node and its workloads are back, or its outage has failed. The next node waits for it."""
     after_rollout: Sequence[str] | HookFunction | None = field(default=None, metadata={"key": "afterRollout"})
     """Runs once, after the last node or after a failure."""
+    secrets: Mapping[str, str] | None = None
+    """The environment variables that hold a stack secret, each with the name of its secret."""
     timeout: int | None = None
     """How long each command may run, in seconds."""
 

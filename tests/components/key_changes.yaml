@@ -76,7 +76,7 @@ stack:
     - {apiVersion: apps/v1, kind: StatefulSet, namespace: kafka, name: broker, labelSelector: {app: kafka}, expr: status.readyReplicas == spec.replicas, heartbeat: status.reportedAt, holdFor: 10}
     healthCheckTimeout: 7200
     workloadCheck: {enabled: true, excludeNamespaces: [ci], timeout: 900}
-    hooks: {beforeRollout: [echo], beforeNode: [echo], afterNode: [echo], afterRollout: [echo], timeout: 600}
+    hooks: {beforeRollout: [echo], beforeNode: [echo], afterNode: [echo], afterRollout: [echo], secrets: {WEBHOOK: diskPassphrase}, timeout: 600}
     tryTimeout: 120
     drain: {timeout: 300, onTimeout: stop, loadBalancerDelay: 30}
     reset: {systemLabelsToWipe: [STATE, EPHEMERAL], reboot: true}

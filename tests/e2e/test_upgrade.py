@@ -198,12 +198,16 @@ def test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time
         assert not any(cluster.call(node_leftovers, kubeconfig).values())
         before_limit = team_hooks.take_calls(cluster)
         kill_and_recover(cluster, "reboot")
-        assert "the hook afterNode has yet to succeed" in cluster.cli("status", fails=True)
+        assert "the hook afterNode is still owed" in cluster.cli("status", fails=True)
         cluster.up()
 
     order = cluster.machines_with("reboot", since)
     assert before_limit == ["beforeRollout", *outages(order[:1], "upgrade"), "afterRollout interrupted"]
-    assert team_hooks.take_calls(cluster) == ["beforeRollout", *outages(order[1:], "upgrade"), "afterRollout succeeded"]
+    calls = team_hooks.take_calls(cluster)
+    killed = [f"beforeNode {order[1]} upgrade", f"afterNode {order[1]} upgrade interrupted", "afterRollout interrupted"]
+    assert calls[:5] == ["beforeRollout", *killed, "beforeRollout"]
+    # The outage begins again if its node was still down.
+    assert calls[5:] in ([*outages(order[first:], "upgrade"), "afterRollout succeeded"] for first in (1, 2))
     assert (sorted(order[:3]), order[3:]) == (CONTROL_PLANES, [WORKER])
     assert installations(cluster, since) == [(name, NEW["talos"]) for name in order]
     cluster.assert_kept(plan, since)
@@ -211,6 +215,23 @@ def test_minor_upgrades_and_a_config_take_one_outage_for_each_node_across_a_time
     assert history.drains == len(order)
     assert {machine.software.kubelet for machine in history.machines.values()} == {NEW["kubernetes"]}
     assert_matches_files(cluster)
+
+
+@pytest.mark.usefixtures("hooks")
+def test_plain_pulumi_waits_for_the_hooks_that_its_failed_update_owes(cluster):
+    since, refusal = len(cluster.journal()), cluster.project / team_hooks.REFUSAL
+    cluster.save()
+    cluster.patch(patch := f"node/{WORKER}/92-refused.yaml", NEEDS_REBOOT.format("refused"))
+    refusal.touch()
+    try:
+        output = cluster.up(fails=True)
+    finally:
+        refusal.unlink()
+        (cluster.project / "patches" / patch).unlink()
+    outage = [f"beforeNode {WORKER} reboot", f"afterNode {WORKER} reboot failed"]
+    assert team_hooks.take_calls(cluster) == ["beforeRollout", *outage, "afterRollout failed"]
+    assert "the hook beforeNode failed" in output and "has not been moved" not in output
+    assert cluster.machines_with("reboot", since) == []
 
 
 def test_no_control_plane_reboots_while_another_is_down_and_the_worker_changes_last(cluster):
@@ -281,7 +302,7 @@ def test_new_nodes_join_through_the_firewall_before_the_old_ones_retire_despite_
     entries = (entry for entry in cluster.journal()[since:] if entry["event"] in ("etcd-voting", "reset", "etcd-left"))
     steps = [(entry["event"], entry.get("member") or entry["machine"]) for entry in entries]
     calls = team_hooks.take_calls(cluster)
-    assert sorted(calls[1:-1]) == sorted(outages(("cp1", WORKER), "remove")) and calls[-1] == "afterRollout succeeded"
+    assert {"beforeNode cp1 remove", *outages([WORKER], "remove")} <= {*calls} and calls[-1] == "afterRollout succeeded"
     steps.remove(("reset", WORKER))
     assert steps == [("etcd-voting", "cp4"), ("reset", "cp1"), ("etcd-left", "cp1")]
     assert cluster.call(node_leftovers, kubeconfig) == {name: [] for name in ("cp2", "cp3", "cp4", "w2")}

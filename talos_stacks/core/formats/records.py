@@ -4,9 +4,12 @@ These records are found or deleted by what was stored, so they are recognized in
 """
 
 from collections.abc import Iterable, Mapping
+from typing import Any
 
 FORMER_LEASE_PORTS = range(62000, 65000)
 """The public ports of the gateway leases of releases up to 0.9, whose commands may still run or have left a lease."""
+ANY_HOOK_COMMAND = "any"
+"""Stands for the digest that an entry of release 0.16.0 lacks. Its command is the oldest one in the state."""
 _WORKLOADS = "talos-stacks.dev/workloads"
 
 
@@ -16,6 +19,13 @@ def former_workload_records(annotations: Mapping[str, str]) -> dict[str, tuple[s
     Each comes with whether its change has deleted a Node. Another Node held such a record, under a longer name.
     """
     return {key: (text, key != _WORKLOADS) for key, text in annotations.items() if key.startswith(_WORKLOADS)}
+
+
+def owed_hook_command(entry: Mapping[str, Any]) -> str:
+    """Return the digest of the command that an entry of the hooks owes. Release 0.16.0 stored only whether it does."""
+    if "owes" in entry:
+        return ANY_HOOK_COMMAND if entry["owes"] else ""
+    return str(entry["owed"])
 
 
 def former_wipe_command(node: str, disks: Iterable[str]) -> str:

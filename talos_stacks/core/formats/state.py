@@ -15,3 +15,8 @@ def convert_bring_up_outputs(outputs: Mapping[str, Any]) -> Mapping[str, Any]:
 def convert_cluster_outputs(outputs: Mapping[str, Any], stack_outputs: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the outputs of ``Cluster`` with the kubeconfig, which earlier releases had only in the stack's outputs."""
     return {**outputs, "kubeconfig": outputs.get("kubeconfig") or stack_outputs.get("kubeconfig") or ""}
+
+
+def convert_last_hooks(stored: Any) -> list[Any]:
+    """Return the versions of the hooks in ``lastHooks``. Release 0.16.0 stored only one."""
+    return stored if isinstance(stored, list) else [stored]

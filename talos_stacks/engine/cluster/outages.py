@@ -10,7 +10,7 @@ from pathlib import Path
 from talos_stacks.core.console.terminal import print_progress, printable, warn
 from talos_stacks.core.errors import CliError
 from talos_stacks.core.progress import WARNING_PREFIX
-from talos_stacks.engine import locks
+from talos_stacks.engine import backend, locks
 from talos_stacks.engine.cluster.context import ClusterContext, load_topology, run_async
 from talos_stacks.engine.cluster.node_ports import reaching_nodes
 from talos_stacks.engine.lock_holders import require_unlocked
@@ -21,8 +21,9 @@ from talos_stacks.engine.stack_state import StackState, read_imported_secrets
 from talos_stacks.engine.statefiles import can_read_locks
 from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.lifecycle.hooks import command as hook_command
+from talos_stacks.lifecycle.hooks import this_run
 from talos_stacks.lifecycle.hooks.gate import HookGate
-from talos_stacks.lifecycle.hooks.spec import NO_HOOKS
+from talos_stacks.lifecycle.hooks.spec import Result
 from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_losses
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.lifecycle.node.task_inputs import drain_guard_of, hooks_of, remembered_hooks, routes_during_moves
@@ -65,10 +66,11 @@ class CommandLock:
         context = self._context
         with self._locked() as check, hook_command.FOLDER.using(context.stack.folder):
             context.require_identities()
+            _supply_hooks(context)
             try:
                 yield check
-            except CliError:
-                _abandon_hooks(context)
+            except BaseException as error:
+                _abandon_hooks(context, Result.FAILED if isinstance(error, Exception) else Result.INTERRUPTED)
                 raise
 
     @contextmanager
@@ -96,10 +98,24 @@ class CommandLock:
             self._target = None
 
 
-def _abandon_hooks(context: ClusterContext) -> None:
-    """Run the hooks that a failed command owes."""
-    if hooks := hooks_of(context.topology):
-        run_async(HookGate(context.members, context.credentials, context.wait_options, hooks).abandon_rollout)
+def _supply_hooks(context: ClusterContext) -> None:
+    """A secret that cannot be read is left out, so that it stops only a command that runs a hook."""
+    remembered = remembered_hooks(context.state.resources) if context.state else ()
+    names = {name for hooks in (*remembered, hooks_of(context.topology)) for name in hooks.secrets.values()}
+    config: dict[str, object] = {}
+    if names:
+        with suppress(CliError):
+            decrypted = backend.secret_config(context.stack)
+            # A program of the user's own may keep its secrets in the namespace of its project.
+            config = {**{key.rpartition(":")[2]: value for key, value in decrypted.items()}, **decrypted}
+    this_run.supply(this_run.Supplies({name: str(config[name]) for name in names & config.keys()}, remembered))
+
+
+def _abandon_hooks(context: ClusterContext, result: Result = Result.FAILED) -> None:
+    """Run the hooks that a command owes, because it has failed or was stopped."""
+    if this_run.own_entries():
+        gate = HookGate(context.members, context.credentials, context.wait_options, hooks_of(context.topology))
+        run_async(lambda: gate.abandon_rollout(result=result))
 
 
 def hook_lines(context: ClusterContext) -> list[str]:
@@ -153,8 +169,7 @@ def find_open_work(context: ClusterContext, *, besides: str = "") -> CliError | 
     """
     changed = context.state.unproven if context.state else NONE_CHANGED
     changed = replace(changed, names=changed.names - {besides})
-    remembered = remembered_hooks(context.state.resources) if context.state else NO_HOOKS
-    check = OutcomeCheck(context.topology, context.credentials, context.wait_options, changed, remembered)
+    check = OutcomeCheck(context.topology, context.credentials, context.wait_options, changed)
     try:
         run_async(lambda: check.repeat_gates(is_partial=True))
         run_async(lambda: check.require_nothing_open(besides))

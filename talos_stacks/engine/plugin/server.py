@@ -37,6 +37,7 @@ lazy from talos_stacks.engine.destroy.plain import check_destroy
 lazy from talos_stacks.engine.destroy.resets import write_from_provider
 lazy from talos_stacks.engine.destroy.snapshot import DestroySnapshot
 lazy from talos_stacks.lifecycle.health.polling import WaitOptions
+lazy from talos_stacks.lifecycle.hooks import this_run
 lazy from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 lazy from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 lazy from talos_stacks.machinery.clients import certificate_expiry
@@ -121,6 +122,8 @@ _REMOTE_ACCESS = "remoteAccess"
 """The configuration key with the stack's Talos endpoints and Kubernetes server, as JSON."""
 _HEALTH_CHECKS = "healthChecks"
 """The configuration key with the health checks of the workload, as JSON."""
+_HOOK_SUPPLIES = "hookSupplies"
+"""The configuration key with the secrets and the earlier commands of the hooks, as JSON."""
 
 _KEYS = ("accessKey", "secretKey")
 """The configuration keys for a cloud's API and object storage. Such a provider has no Talos credentials."""
@@ -161,6 +164,8 @@ class Plugin(sdk.Provider):
         config = plain(request.args)
         add_credentials(config)
         add_secrets([config.get(_CLOUD) or ""])
+        if supplies := config.get(_HOOK_SUPPLIES):
+            this_run.supply(this_run.Supplies.parse(supplies))
         self._keys = {name: config[name] for name in _KEYS if config.get(name)}
         routes = (_ADDRESS_MAP, _REMOTE_ACCESS, PUBLIC_ADDRESSES)
         self._credentials = {

@@ -13,7 +13,6 @@ import asyncio
 import contextlib
 import io
 import json
-import os
 import signal
 import subprocess
 import sys
@@ -26,7 +25,7 @@ from typing import IO, Any, Self
 
 from talos_stacks.core import run_log
 from talos_stacks.core.secrets.masking import add_secrets, mask
-from talos_stacks.engine.engine import Engine
+from talos_stacks.engine.engine import Engine, start_keeper
 from talos_stacks.engine.launcher import STOP_SIGNALS
 from talos_stacks.engine.plain_hints import address_plain_hints
 from talos_stacks.engine.ports.port_forwards import PortForwards, Purpose
@@ -95,15 +94,7 @@ class PortKeeper:
 
 
 def _start_process(stack: PulumiStack, environment: Mapping[str, str]) -> subprocess.Popen[bytes]:
-    # A clone has no installed package.
-    paths = filter(None, (str(Path(__file__).parents[3]), environment.get("PYTHONPATH")))
-    return subprocess.Popen(
-        [*_COMMAND, str(stack.executable), stack.name, str(stack.folder or "")],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        env={**environment, "PYTHONPATH": os.pathsep.join(paths)},
-        start_new_session=True,
-    )
+    return start_keeper([*_COMMAND, str(stack.executable), stack.name, str(stack.folder or "")], environment)
 
 
 class _Owner:

@@ -271,7 +271,7 @@ def missing_secrets(file: StackFile, plan: Plan) -> Iterator[Finding]:
     Platform credentials may be missing, so that a stack file can be checked before they are set.
     """
     credentials = PLATFORMS[plan.topology.platform.kind].cluster_secrets
-    for name, source in sorted(plan.secrets.items()):
+    for name, source in sorted(plan.needed_secrets.items()):
         if name not in credentials and file.is_missing(name):
             hint = f"set it with `talos-stacks pulumi config set --secret {name} --stack {file.name}`"
             yield Finding.at((f"{PROJECT}:{name}",), NOTHING, f"is missing, but {source} uses it", hint)
@@ -283,7 +283,7 @@ def exposed_secrets(file: StackFile, plan: Plan | None, keys: KeysInGit) -> list
     Trying a passphrase takes half a second, so one that is not in the environment is left to the preview.
     """
     readable = {key: value for key, value in file.config.items() if value != secret_placeholder(key)}
-    names = {*plan.secrets, *program_credentials(plan.topology)} if plan else SECRETS
+    names = {*plan.needed_secrets, *program_credentials(plan.topology)} if plan else SECRETS
     found = list(plaintext_secrets(file.name, readable, names).values())
     found += empty_passphrase(file.name, file.folder) if given_passphrase() == "" else ()
     found += keys.findings if plan else ()
@@ -301,7 +301,7 @@ def _unused_keys(file: StackFile, plan: Plan | None) -> Iterator[tuple[str, str]
     """Yield each unused key, with the known key that it may be a typo of."""
     known = {*PARTS, *(SECRETS if "foundation" in file.config else ())}
     if plan:
-        known |= {SNAPSHOT_IDENTITY_KEY, RECOVERED_SECRETS_KEY, *plan.secrets, *platform_secrets(plan.topology)}
+        known |= {SNAPSHOT_IDENTITY_KEY, RECOVERED_SECRETS_KEY, *plan.needed_secrets, *platform_secrets(plan.topology)}
         known |= {MACHINE_SECRETS_KEY, BOOTSTRAP_TOKEN_KEY} if plan.topology.secrets.import_from is not None else set()
     for key in file.config if plan is None or plan.is_complete else ():
         if key not in known and ":" not in key and not (file.is_declared and reads_config_key(file.folder, key)):

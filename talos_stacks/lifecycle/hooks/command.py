@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import logging
 import os
 import re
 import shutil
@@ -10,11 +9,12 @@ import signal
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from talos_stacks.clients.proxy_rules import without_proxy
 from talos_stacks.core.environment import Scoped
-from talos_stacks.core.secrets.masking import mask, masked_line
+from talos_stacks.core.secrets.masking import mask
 from talos_stacks.core.transient_file import transient_file
 from talos_stacks.core.watchdog import watchdog
 from talos_stacks.findings import NOTHING, Finding
@@ -28,11 +28,17 @@ FOLDER = Scoped(Path())
 _PRIVATE = ("PULUMI_", "TALOS_STACKS_", "TALOSCONFIG", "HOOK_")
 """The prefixes of the variables that a hook does not inherit. Pulumi's have the stack's secrets and its passphrase."""
 _SCRIPT_HINT = "a script needs a first line such as #!/bin/sh, and LF line endings"
-_SHORTEST_SECRET = 8
-_SHOWN_LINES = 5
-_LONGEST_LINE = 300
-_KEPT_OUTPUT = 64 * 1024  # bytes
-_log = logging.getLogger(__name__)
+_KEPT_OUTPUT = 1024 * 1024  # bytes
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """What has become of a command."""
+
+    failure: str = ""
+    """How it has failed, or "" if it has not."""
+    output: str = field(default="", repr=False)
+    """The end of what it has printed. That may have secrets that nobody here knows, so no message may quote it."""
 
 
 def is_disabled() -> bool:
@@ -56,13 +62,19 @@ def expand(arguments: Sequence[str], variables: Mapping[str, str]) -> list[str]:
     return [re.sub(r"\$\((\w+)\)", lambda match: variables.get(match[1], match[0]), text) for text in arguments]
 
 
-async def run(arguments: Sequence[str], variables: Mapping[str, str], kubeconfig: Kubeconfig, timeout: float) -> str:
-    """Run the command without a shell. Return "" if it succeeds, and otherwise how it has failed."""
+async def run(
+    arguments: Sequence[str],
+    event: Mapping[str, str],
+    secrets: Mapping[str, str],
+    kubeconfig: Kubeconfig,
+    timeout: float,
+) -> Outcome:
+    """Run the command without a shell. ``event`` and ``secrets`` are its variables, but no argument gets a secret."""
     program, *rest = arguments
     inherited = {name: value for name, value in os.environ.items() if not name.startswith(_PRIVATE)}
     # A file, because a pipe would stay open for as long as any process that the hook leaves behind.
     with transient_file(kubeconfig.text) as path, tempfile.TemporaryFile() as output:
-        variables = {**variables, "KUBECONFIG": path}
+        variables = {**inherited, **without_proxy([kubeconfig.server]), **event, "KUBECONFIG": path}
         try:
             process = await asyncio.create_subprocess_exec(
                 _program(program),
@@ -71,29 +83,16 @@ async def run(arguments: Sequence[str], variables: Mapping[str, str], kubeconfig
                 stdout=output,
                 stderr=output,
                 cwd=FOLDER.value,
-                env={**inherited, **without_proxy([kubeconfig.server]), **variables},
+                env={**variables, **secrets},
                 start_new_session=True,
             )
         except OSError as error:
             hint = f"; {_SCRIPT_HINT}" if shutil.which(_program(program)) else ""
-            return f"cannot start {program}: {error.strerror}{hint}"
-        problem = await _wait(process, timeout)
-        start = output.seek(max(0, output.seek(0, os.SEEK_END) - _KEPT_OUTPUT))
-        text = output.read().decode(errors="replace")
-    # The first line may be cut, and masking would miss half a secret.
-    whole_lines = mask(_without_values(text, inherited)).splitlines()[1 if start else 0 :]
-    lines = [line for line in (masked_line(line, _LONGEST_LINE) for line in whole_lines) if line]
-    for line in lines:
-        _log.info("%s: %s", program, line)
-    return f"{problem}: {'; '.join(lines[-_SHOWN_LINES:])}" if problem and lines else problem
-
-
-def _without_values(text: str, variables: Mapping[str, str]) -> str:
-    """Put each variable's name in place of its value, because nothing tells which of them is a token or a webhook."""
-    for name, value in sorted(variables.items(), key=lambda item: -len(item[1])):
-        if len(value) >= _SHORTEST_SECRET:
-            text = text.replace(value, f"${name}")
-    return text
+            return Outcome(f"cannot start {program}: {error.strerror}{hint}")
+        failure = await _wait(process, timeout)
+        if output.seek(max(0, output.seek(0, os.SEEK_END) - _KEPT_OUTPUT)):
+            output.readline()  # It is cut, and masking would miss half a secret.
+        return Outcome(failure, mask(output.read().decode(errors="replace")))
 
 
 async def _wait(process: asyncio.subprocess.Process, timeout: float) -> str:

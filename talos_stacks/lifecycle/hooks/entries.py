@@ -1,7 +1,7 @@
-"""The ConfigMap with each outage and rollout whose first hook has begun, and whose last one has yet to succeed.
+"""The entry of an outage or a rollout, and the ConfigMap in which it outlives a run that is killed.
 
-It has no command: whoever can write to the cluster must not be able to run one on the operator's machine. All
-functions raise KubernetesError.
+An entry has no command: whoever can write to the cluster must not be able to run one on the operator's machine. The
+functions that take a client raise KubernetesError.
 """
 
 import json
@@ -11,6 +11,7 @@ from ipaddress import ip_address
 
 from talos_stacks.clients.kubernetes import Client
 from talos_stacks.clients.kubernetes.config_maps import merge_data, read_data
+from talos_stacks.core.formats.records import owed_hook_command
 from talos_stacks.lifecycle.hooks.spec import Hook, Reason, Result
 from talos_stacks.lifecycle.node.spec import NodeRef
 
@@ -20,21 +21,28 @@ ROLLOUT = "_rollout"
 
 
 class Phase(StrEnum):
+    """How far this run has come with an entry."""
+
+    INHERITED = "inherited"
+    """An earlier run has left it."""
     STARTING = "starting"
     """The first hook has begun, and was not seen to succeed."""
     OPEN = "open"
     ENDING = "ending"
-    """The last hook has begun, and was not seen to succeed."""
+    FAILED = "failed"
+    """The last hook has failed."""
+    ENDED = "ended"
 
 
 @dataclass(frozen=True)
 class Entry:
-    """The outage of a node, or without one a rollout. ``owes`` says that the stack had the last hook at its start."""
+    """The outage of a node, or without one a rollout."""
 
     node: NodeRef | None = None
     reason: Reason | None = None
     phase: Phase = Phase.STARTING
-    owes: bool = False
+    owed: str = ""
+    """The digest of the last hook that the stack had when the entry began, or "" if it had none."""
     result: Result | None = None
     """What the last hook has got, and gets again if it is repeated."""
 
@@ -50,39 +58,32 @@ class Entry:
     def last_hook(self) -> Hook:
         return Hook.AFTER_NODE if self.node else Hook.AFTER_ROLLOUT
 
+    @property
+    def text(self) -> str:
+        outage = {"address": self.node.address, "reason": self.reason} if self.node else {}
+        return json.dumps({**outage, "phase": self.phase, "owed": self.owed, "result": self.result})
+
+    @classmethod
+    def parse(cls, key: str, text: str) -> Entry | None:
+        """Return None for an invalid entry. The values reach a hook's arguments, so each must have its strict form."""
+        try:
+            fields = json.loads(text)
+            result = Result(fields["result"]) if fields.get("result") else None
+            entry = cls(phase=Phase(fields["phase"]), owed=owed_hook_command(fields), result=result)
+            if key == ROLLOUT:
+                return entry
+            node = NodeRef(key, str(ip_address(str(fields["address"]).partition("%")[0])))
+            return replace(entry, node=node, reason=Reason(fields["reason"])) if key[0].isalnum() else None
+        except AttributeError, LookupError, TypeError, ValueError:
+            return None
+
 
 async def read(api: Client) -> dict[str, Entry]:
-    """Return the valid entries by their keys."""
-    entries = (_parse(key, text) for key, text in sorted((await read_data(api, NAME)).items()))
-    return {entry.key: entry for entry in entries if entry}
+    """Return the valid entries by their keys. Only a run's own record can say that one is not inherited."""
+    entries = (Entry.parse(key, text) for key, text in sorted((await read_data(api, NAME)).items()))
+    return {entry.key: replace(entry, phase=Phase.INHERITED) for entry in entries if entry}
 
 
 async def write(api: Client, entry: Entry) -> None:
-    outage = {"address": entry.node.address, "reason": entry.reason} if entry.node else {}
-    fields = {**outage, "phase": entry.phase, "owes": entry.owes, "result": entry.result}
-    await merge_data(api, NAME, {entry.key: json.dumps(fields)})
-
-
-async def remove(api: Client, entry: Entry) -> None:
-    await merge_data(api, NAME, {entry.key: None})
-
-
-async def repeat_first_hooks(api: Client) -> None:
-    """Have each open entry's first hook run again, because its last hook may have undone it."""
-    for entry in (await read(api)).values():
-        if entry.phase is Phase.OPEN:
-            await write(api, replace(entry, phase=Phase.STARTING))
-
-
-def _parse(key: str, text: str) -> Entry | None:
-    """The values reach a hook's arguments, so each must have its strict form."""
-    try:
-        fields = json.loads(text)
-        phase, owes = Phase(fields["phase"]), bool(fields["owes"])
-        result = Result(fields["result"]) if fields.get("result") else None
-        if key == ROLLOUT:
-            return Entry(phase=phase, owes=owes, result=result)
-        address = str(ip_address(str(fields["address"]).partition("%")[0]))
-        return Entry(NodeRef(key, address), Reason(fields["reason"]), phase, owes, result) if key[0].isalnum() else None
-    except LookupError, TypeError, ValueError:
-        return None
+    """Store an entry, or remove one that has ended."""
+    await merge_data(api, NAME, {entry.key: None if entry.phase is Phase.ENDED else entry.text})

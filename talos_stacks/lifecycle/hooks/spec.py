@@ -1,9 +1,14 @@
 """The hooks of a stack, as the program passes them to the provider."""
 
+import hashlib
+import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
+
+_REMEMBERED = 8
+"""How many versions of the hooks the state keeps."""
 
 
 class Hook(StrEnum):
@@ -26,6 +31,10 @@ class Reason(StrEnum):
     REJOIN = "rejoin"
     REPLACE = "replace"
     REMOVE = "remove"
+
+    @property
+    def erases(self) -> bool:
+        return self in (Reason.WIPE, Reason.REJOIN, Reason.REPLACE, Reason.REMOVE)
 
 
 class Result(StrEnum):
@@ -55,6 +64,8 @@ class Hooks:
     commands: Commands = field(default_factory=dict, hash=False)
     cluster: str = ""
     timeout: float = 0.0
+    secrets: Mapping[str, str] = field(default_factory=dict, hash=False)
+    """The name of the stack secret in each variable."""
 
     def __bool__(self) -> bool:
         return bool(self.commands)
@@ -64,12 +75,18 @@ class Hooks:
         commands = {name: tuple(arguments) for name, arguments in values.get("commands", {}).items()}
         return cls(**{**values, "commands": commands})
 
-    def to_remember(self, remembered: Hooks) -> Hooks:
-        """Return what the state keeps: the last command of each hook that can be owed, even if a revert removes it."""
-        commands = {**remembered.commands, **self.commands}
-        kept = {hook.value: commands[hook] for hook in (Hook.AFTER_NODE, Hook.AFTER_ROLLOUT) if hook in commands}
-        newest = self or remembered
-        return Hooks(kept, newest.cluster, newest.timeout)
+    def digest(self, hook: Hook) -> str:
+        """Return what identifies a hook's command without revealing it, or "" if the hook is not set."""
+        arguments = self.commands.get(hook)
+        return hashlib.sha256(json.dumps(arguments).encode()).hexdigest()[:16] if arguments else ""
+
+    def to_remember(self, remembered: Sequence[Hooks]) -> tuple[Hooks, ...]:
+        """Return what the state keeps, the oldest first: the commands that can be owed after the stack has changed."""
+        last = {hook.value: self.commands[hook] for hook in (Hook.AFTER_NODE, Hook.AFTER_ROLLOUT) if self.digest(hook)}
+        if not last:
+            return tuple(remembered)
+        earlier = [other for other in remembered if other.commands != last]
+        return (*earlier, replace(self, commands=last))[-_REMEMBERED:]
 
 
 NO_HOOKS = Hooks()

@@ -202,6 +202,10 @@ class NodeOutage:
         message = f"an interrupted `{marker.command}` has already rebooted it"
         self._wait_options.report(progress.activity(self._machine, message))
 
+    async def announce_removal_while_off(self) -> None:
+        """Run the user's hook for a machine that is off. It needs no other precaution, but is erased all the same."""
+        await self.gates.hooks.begin_outage(self._machine, self._reason(Disruption.REMOVAL), is_repair=True)
+
     async def hand_off_vip(self) -> None:
         """Move the VIP away, for an action that cuts the node's etcd member off while Talos runs."""
         if self._task.is_control_plane:

@@ -8,6 +8,7 @@ from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from talos_stacks.core import tokens
+from talos_stacks.core.formats.state import convert_last_hooks
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.state import StateIndex
@@ -70,12 +71,15 @@ def health_checks_of(topology: Topology) -> HealthChecks:
 
 def hooks_of(topology: Topology) -> Hooks:
     settings = topology.rollout.hooks
-    return Hooks(settings.commands, topology.name, float(settings.timeout)) if settings.commands else Hooks()
+    if not settings.commands:
+        return Hooks()
+    return Hooks(settings.commands, topology.name, float(settings.timeout), settings.secrets)
 
 
-def remembered_hooks(state: StateIndex) -> Hooks:
-    """Return the hooks that can be owed, as the last update that had them has stored them."""
-    return Hooks.parse(json.loads(state.outputs(tokens.MACHINE_SECRETS).get(LAST_HOOKS) or "{}"))
+def remembered_hooks(state: StateIndex) -> tuple[Hooks, ...]:
+    """Return the versions of the hooks that can be owed, the oldest first. Without the stack's key, there are none."""
+    stored = state.outputs(tokens.MACHINE_SECRETS).get(LAST_HOOKS)
+    return tuple(map(Hooks.parse, convert_last_hooks(json.loads(stored)))) if isinstance(stored, str) else ()
 
 
 def drain_guard_of(topology: Topology) -> WorkloadCheck | None:

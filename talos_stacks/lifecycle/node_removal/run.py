@@ -211,10 +211,7 @@ class _Removal:
         while True:
             try:
                 observed = await self._observe()
-                if observed.state is RemovalState.RUNNING:
-                    await require_identity(self._client_pool, self._machine)
-                    await require_tested(self._client_pool, [self._machine])
-                    await self._report_reset(False)
+                await self._check_before_step(observed.state)
                 step = next_step(observed)
                 if step is RemovalStep.NOTHING:
                     break
@@ -235,6 +232,14 @@ class _Removal:
         if self._is_gone:
             self._wait_options.report(progress.notice(self._machine, _NOT_ERASED))
         return Erasure.NOT_SEEN
+
+    async def _check_before_step(self, state: RemovalState) -> None:
+        if state is RemovalState.RUNNING:
+            await require_identity(self._client_pool, self._machine)
+            await require_tested(self._client_pool, [self._machine])
+            await self._report_reset(False)
+        elif state is RemovalState.UNREACHABLE and not (self._alone or self._resets):
+            await self._outage.announce_removal_while_off()
 
     async def _report_reset(self, is_reset: bool) -> None:
         if self._on_reset:

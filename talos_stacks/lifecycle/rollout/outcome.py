@@ -19,7 +19,6 @@ from talos_stacks.lifecycle.health.installation import reconfigure_hint
 from talos_stacks.lifecycle.health.polling import NODE_PROBE, QUICK_PROBE, WaitOptions, all_of, label, not_ready, wait
 from talos_stacks.lifecycle.health.unmet import Unknown, Unmet
 from talos_stacks.lifecycle.hooks.gate import HookGate
-from talos_stacks.lifecycle.hooks.spec import NO_HOOKS, Hooks
 from talos_stacks.lifecycle.manifests.run import wait_for_entries
 from talos_stacks.lifecycle.node.annotations import COMMAND
 from talos_stacks.lifecycle.node.config_trial import is_on_trial
@@ -143,10 +142,7 @@ class OutcomeCheck:
         credentials: Credentials,
         wait_options: WaitOptions,
         changed: ChangedNodes = NONE_CHANGED,
-        remembered: Hooks = NO_HOOKS,
     ) -> None:
-        """``remembered`` has the state's hooks, for one that is owed although the stack no longer has it."""
-        self._remembered = remembered
         self._topology = topology
         self._credentials = credentials
         self._wait_options = wait_options
@@ -204,9 +200,9 @@ class OutcomeCheck:
             problems += [*map(str, combine_per_node(due)), _OTHER_WAYS]
         if problems:
             raise OperationError("\n".join([*self.failures.values(), *problems]))
-        if records.names_with(Work.HOOK):
-            gate = HookGate(self._topology.members, self._credentials, self._wait_options, hooks_of(self._topology))
-            await gate.end_rollout(self._remembered)
+        hooks = hooks_of(self._topology)
+        if hooks or records.names_with(Work.HOOK):
+            await HookGate(self._topology.members, self._credentials, self._wait_options, hooks).end_rollout()
         return records
 
     async def is_settled(self, begun: BegunUpdate) -> bool:

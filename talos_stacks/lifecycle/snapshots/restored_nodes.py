@@ -9,9 +9,8 @@ from talos_stacks.clients.talos.machine_config import KUBELET
 from talos_stacks.clients.talos.pool import ClientPool
 from talos_stacks.core import progress
 from talos_stacks.lifecycle.health import kubelet
-from talos_stacks.lifecycle.health.polling import QUICK_PROBE, WaitOptions, all_of, label, warn
+from talos_stacks.lifecycle.health.polling import WaitOptions, all_of, label, warn
 from talos_stacks.lifecycle.health.unmet import Unmet
-from talos_stacks.lifecycle.hooks.entries import repeat_first_hooks
 from talos_stacks.lifecycle.node.kubernetes_node import poll_api
 from talos_stacks.lifecycle.node.spec import NodeRef
 
@@ -36,7 +35,6 @@ async def reconcile_nodes(
         except (NotReady, KubernetesError) as error:
             warn(report, f"cannot check the Nodes: {error}; restart the kubelet of each node that has none")
             return
-        await _repeat_first_hooks(control_planes, client_pool, wait_options)
         for node in found:
             if not any(node.is_at(machine.address, machine.name) for machine in (*control_planes, *workers, *others)):
                 warn(
@@ -46,19 +44,6 @@ async def reconcile_nodes(
                 )
         missing = [worker for worker in workers if not any(node.is_at(worker.address, worker.name) for node in found)]
         await all_of(_register(worker, control_planes, client_pool, wait_options) for worker in missing)
-
-
-async def _repeat_first_hooks(
-    control_planes: Sequence[NodeRef], client_pool: ClientPool, wait_options: WaitOptions
-) -> None:
-    """The snapshot may have an outage or a rollout that has ended since. The workers must not wait long for this."""
-    short = replace(wait_options, timeout=QUICK_PROBE.timeout)
-    try:
-        await poll_api(client_pool, control_planes, control_planes[0], short, repeat_first_hooks)
-    except (NotReady, KubernetesError) as error:
-        hint = "if `talos-stacks status` names a hook, run `talos-stacks up` before you change the stack"
-        problem = f"the next rollout may skip a hook, because the record of the hooks cannot be renewed: {error}"
-        warn(wait_options.report, f"{problem}; {hint}")
 
 
 async def _register(

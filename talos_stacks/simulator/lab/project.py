@@ -255,7 +255,7 @@ def required_secrets(stack: LabStack, root: Path) -> dict[str, str]:
     """Return the secrets that the platform, patches and charts need, with the template for each value."""
     platform_secrets = PLATFORMS[stack.platform].secrets if stack.platform in PLATFORMS else ()
     names = {name: _SECRET_FORMATS.get(name, "{value}") for name in platform_secrets}
-    names |= dict.fromkeys(stack.passphrases, "{value}")
+    names |= dict.fromkeys((*stack.passphrases, *stack.topology.rollout.hooks.secrets.values()), "{value}")
     cluster, given = stack.cluster, NO_PATCHES
     if isinstance(stack, DeclaredStack):
         cluster, given = cluster or stack.declaration.cluster or {}, stack.declaration.patches

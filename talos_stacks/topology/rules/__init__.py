@@ -89,6 +89,7 @@ RULES: tuple[Rule[Topology], ...] = (
     Rule(settings.check_bucket_settings, reads=(("backup", "to"),)),
     Rule(settings.check_health_check_keys, reads=(("rollout", "healthChecks", "*", "*"),)),
     Rule(settings.check_health_check_hold, reads=(("rollout", "healthChecks", "*", "*"),)),
+    Rule(settings.check_hook_secrets),
     Rule(settings.check_talos_endpoints, reads=(*_ROLES, ("nodes", "*", "address"))),
     Rule(settings.check_no_other_route),
     Rule(

@@ -6,12 +6,14 @@ from urllib.parse import urlsplit
 
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.findings import NOTHING, Finding, join_names, nearest
+from talos_stacks.topology.hooks import has_script
 from talos_stacks.topology.manifests import BUILT_IN_NAMESPACES, INSTALLERS, SECRET_REFERENCE, iter_strings
 from talos_stacks.topology.network import path_of
 from talos_stacks.topology.topology import Topology
 
 _ENDPOINTS = ("remoteAccess", "talosEndpoints")
 
+_HOOK_SECRETS = "docs/how-to/hooks.md#give-a-hook-a-secret"
 _KEY = "talosAccess"
 
 
@@ -63,6 +65,18 @@ def check_health_check_hold(topology: Topology) -> Iterator[Finding]:
             message = f"must hold for {check.hold_seconds} s, but rollout.healthCheckTimeout is {timeout} s"
             hint = "raise the timeout, or lower holdFor"
             yield Finding.at(("rollout", "healthChecks", index), NOTHING, message, hint)
+
+
+def check_hook_secrets(topology: Topology) -> Iterator[Finding]:
+    """Reject an argument that stands for a secret, because every user of the computer can read arguments."""
+    hooks = topology.rollout.hooks
+    for hook, arguments in hooks.commands.items():
+        prefix = r"\$\(" if has_script(arguments) else r"\$[({]?"
+        for variable in hooks.secrets:
+            if re.search(rf"{prefix}{variable}\b", " ".join(arguments)):
+                message = f"has {variable} in an argument, which would show that secret in the process list"
+                hint = f"call a script that reads the environment variable {variable} ({_HOOK_SECRETS})"
+                yield Finding.at(("rollout", "hooks", hook), NOTHING, message, hint)
 
 
 def check_folder_names(topology: Topology) -> Iterator[Finding]:

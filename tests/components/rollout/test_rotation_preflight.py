@@ -92,12 +92,10 @@ async def test_rotation_that_has_begun_is_not_checked_again(stack):
     assert stack.memory.calls == []
 
 
-async def test_rotation_begins_the_rollout_before_it_stores_a_secret(stack, monkeypatch):
-    commands, cleanups = Commands(stack.deploy(), monkeypatch), []
+async def test_rotation_begins_the_rollout_before_it_stores_a_secret(stack, monkeypatch, tmp_path):
+    commands = Commands(stack.deploy(), monkeypatch, tmp_path)
     commands.failing.add("beforeRollout")
     monkeypatch.setattr(checks, "admin_candidates", lambda _: [stack.memory.credentials])
-    monkeypatch.setattr(checks, "at_end_of_run", cleanups.append)
     with pytest.raises(pulumi.RunError, match="the hook beforeRollout failed"):
         await check(stack, "talos", rollout={"hooks": COMMANDS})
-    await cleanups[0]()
-    assert commands.calls == ["beforeRollout", "afterRollout failed"]
+    assert commands.calls == ["beforeRollout"]

@@ -26,8 +26,8 @@ ROLLOUT = {"hooks": COMMANDS}
 
 
 @pytest.fixture
-def commands(stack, monkeypatch):
-    return Commands(stack.deploy(workers=2), monkeypatch)
+def commands(stack, monkeypatch, tmp_path):
+    return Commands(stack.deploy(workers=2), monkeypatch, tmp_path)
 
 
 def outage(name, reason):
@@ -91,8 +91,8 @@ async def test_reboot_runs_the_same_hooks(stack, commands):
 def test_plan_shows_the_hooks_of_the_manual():
     hooks = {
         "beforeRollout": ["hooks/notify", "$(HOOK_CLUSTER) begins"],
-        "beforeNode": ["hooks/noout", "set", "$(HOOK_NODE)"],
-        "afterNode": ["hooks/noout", "unset", "$(HOOK_NODE)"],
+        "beforeNode": ["hooks/silence", "start", "$(HOOK_NODE)"],
+        "afterNode": ["hooks/silence", "end", "$(HOOK_NODE)"],
         "afterRollout": ["hooks/notify", "$(HOOK_CLUSTER) $(HOOK_RESULT)"],
     }
     report = ProgramReport(hooks=load(lab_cluster() | {"rollout": {"hooks": hooks}}).rollout.hooks.describe())
@@ -142,3 +142,11 @@ def test_all_invalid_commands_are_reported_at_once():
         load(lab_cluster() | {"rollout": {"hooks": hooks}})
     expected = ("is a string", "begins with a shell line", "unknown variable HOOK_HOST", "names no program")
     assert all(text in str(finding) for text, finding in zip(expected, raised.value.findings, strict=True))
+
+
+@pytest.mark.parametrize("command", [["curl", "$(WEBHOOK)"], ["curl", "${WEBHOOK}"], ["sh", "-c", "curl $(WEBHOOK)"]])
+def test_secret_is_never_an_argument(command):
+    hooks = {"secrets": {"WEBHOOK": "chat"}, "afterRollout": ["sh", "-c", 'echo "url = $WEBHOOK" | curl -K -']}
+    assert load(lab_cluster() | {"rollout": {"hooks": hooks}})
+    with pytest.raises(TopologyError, match="beforeNode: has WEBHOOK in an argument"):
+        load(lab_cluster() | {"rollout": {"hooks": hooks | {"beforeNode": command}}})

@@ -1,6 +1,9 @@
 """Hooks for the cluster in memory, whose virtual time a real process would outlast."""
 
-from talos_stacks.lifecycle.hooks import command, entries
+from itertools import count
+
+from talos_stacks.core import run_log
+from talos_stacks.lifecycle.hooks import command, entries, this_run
 from talos_stacks.lifecycle.hooks.gate import HookGate
 from talos_stacks.lifecycle.hooks.spec import Hook, Hooks
 from talos_stacks.lifecycle.workload.spec import HealthChecks
@@ -14,24 +17,32 @@ SETTINGS = HealthChecks(hooks=HOOKS)
 class Commands:
     """Stands for the processes. Each call appears in ``memory.changes`` too, among the changes of the nodes."""
 
-    def __init__(self, memory, monkeypatch):
+    def __init__(self, memory, monkeypatch, project):
         self.memory = memory
         self.calls = []
         self.kubeconfigs = []
         self.failing = set()
         self.actions = {}
+        self._logs = (run_log.new_log(run_log.log_folder(project, "memory"), "up", second) for second in count())
+        self.next_run()
         monkeypatch.setattr(command, "run", self._run)
+        monkeypatch.setattr(run_log, "active_log", lambda: self.log)
 
-    async def _run(self, arguments, variables, kubeconfig, timeout):
-        name = variables["HOOK_NAME"]
-        assert list(arguments) == COMMANDS[name] and tuple(variables) == VARIABLES
-        call = " ".join(filter(None, (variables[f"HOOK_{key}"] for key in ("NAME", "NODE", "REASON", "RESULT"))))
+    def next_run(self, remembered=(HOOKS,)):
+        """Go on as after a kill: only the cluster and the state know what the last run has done."""
+        self.log = next(self._logs)
+        this_run._SUPPLIES[self.log] = this_run.Supplies(remembered=remembered)
+
+    async def _run(self, arguments, event, secrets, kubeconfig, timeout):
+        name = arguments[-1]
+        assert name.endswith(event["HOOK_NAME"]) and tuple(event) == VARIABLES
+        call = " ".join(filter(None, (name, *(event[f"HOOK_{key}"] for key in ("NODE", "REASON", "RESULT")))))
         self.calls.append(call)
         self.memory.changes.append(call)
         self.kubeconfigs.append(kubeconfig)
         if action := self.actions.pop(name, None):
             action()
-        return "it exited with code 1: no quorum" if name in self.failing else ""
+        return command.Outcome("it exited with code 1" if name in self.failing else "", f"the output of {name}")
 
     @property
     def owed(self):

@@ -33,25 +33,32 @@ def project(tmp_path):
         yield tmp_path
 
 
+async def outcome(*arguments, timeout=60):
+    kubeconfig = Kubeconfig("the kubeconfig", "https://[2001:db8::1]:6443")
+    return await command.run(arguments, EVENT, {"WEBHOOK": "secret-of-the-hook-test"}, kubeconfig, timeout)
+
+
 async def run(*arguments, timeout=60):
-    return await command.run(arguments, EVENT, Kubeconfig("the kubeconfig", "https://[2001:db8::1]:6443"), timeout)
+    return (await outcome(*arguments, timeout=timeout)).failure
 
 
-async def test_hook_gets_its_arguments_as_text_and_none_of_the_secrets_of_pulumi(project, monkeypatch):
-    for name in ("PULUMI_CONFIG", "PULUMI_CONFIG_PASSPHRASE", "TALOS_STACKS_ROSTER", "TALOSCONFIG", "CHAT_TOKEN"):
+async def test_hook_gets_its_arguments_as_text_and_only_its_own_secrets(project, monkeypatch):
+    for name in ("PULUMI_CONFIG", "PULUMI_CONFIG_PASSPHRASE", "TALOS_STACKS_ROSTER", "TALOSCONFIG", "CHAT"):
         monkeypatch.setenv(name, "value")
-    assert await run("python", "-c", REPORT, "host=$(HOOK_NODE)", "$(id); $HOME *", "$(KUBECONFIG)") == ""
+    unchanged = "$(id); $HOME * $(PULUMI_CONFIG) $(WEBHOOK)"
+    assert await run("python", "-c", REPORT, "$(CHAT)=$(HOOK_NODE)", unchanged, "$(KUBECONFIG)") == ""
     arguments, environment, kubeconfig = json.loads((project / "seen").read_text())
-    assert (arguments, kubeconfig) == (["host=w1", "$(id); $HOME *", environment["KUBECONFIG"]], "the kubeconfig")
-    assert [name for name, value in environment.items() if value == "value"] == ["CHAT_TOKEN"]
+    assert (arguments, kubeconfig) == (["value=w1", unchanged, environment["KUBECONFIG"]], "the kubeconfig")
+    assert [name for name, value in environment.items() if value == "value"] == ["CHAT"]
+    assert environment["WEBHOOK"] == "secret-of-the-hook-test"
     assert EVENT.items() <= environment.items() and not Path(environment["KUBECONFIG"]).exists()
 
 
-async def test_failure_shows_the_last_lines_without_secrets_and_escape_sequences():
-    add_secrets(["token-of-the-hook-test"])
-    problem = await run("sh", "-c", r"seq 9; printf '\033[2Jtoken-of-the-hook-test\n' >&2; exit 3")
-    assert problem.startswith("it exited with code 3: 6; 7; 8; 9; ") and "token-of" not in problem
-    assert problem.isprintable()
+async def test_output_is_kept_apart_from_the_failure_and_without_known_secrets(log_file):
+    add_secrets(["secret-of-the-hook-test"])
+    failed = await outcome("sh", "-c", 'echo "posting to $WEBHOOK" >&2; exit 3')
+    assert failed.failure == "it exited with code 3" and "posting" not in log_file.read_text()
+    assert failed.output.startswith("posting to ") and "secret-of" not in failed.output
 
 
 async def test_hook_reaches_its_api_server_without_the_proxy(project, monkeypatch):
@@ -90,7 +97,7 @@ def test_hook_does_not_outlive_a_run_that_is_killed(project):
     hook = ["sh", "-c", f"{START_CHILD}; wait"]
     script = (
         "import asyncio; from talos_stacks.lifecycle.hooks import command, spec;"
-        f" asyncio.run(command.run({hook}, {{}}, spec.Kubeconfig(), 600))"
+        f" asyncio.run(command.run({hook}, {{}}, {{}}, spec.Kubeconfig(), 600))"
     )
     with subprocess.Popen([sys.executable, "-c", script], cwd=project, start_new_session=True) as process:
         try:
@@ -123,12 +130,6 @@ async def test_path_starts_at_the_project(project):
         assert (await run("hooks/silence")).endswith("a first line such as #!/bin/sh, and LF line endings")
 
 
-async def test_output_has_the_name_of_an_inherited_variable_in_place_of_its_value(monkeypatch, log_file):
-    monkeypatch.setenv("CHAT", "https://chat.example.net/T0/webhook")
-    assert await run("sh", "-c", 'echo "posting to $CHAT"; false') == "it exited with code 1: posting to $CHAT"
-    assert "posting to $CHAT" in log_file.read_text()
-
-
 async def test_python_is_that_of_the_project(project):
     assert await run("python", "-c", f"import sys; assert sys.executable == {sys.executable!r}") == ""
     (project / ".venv/bin").mkdir(parents=True)
@@ -139,4 +140,6 @@ async def test_python_is_that_of_the_project(project):
 @pytest.mark.parametrize("prefix", ["", "async "])
 async def test_function_gets_the_event_and_fails_by_raising(project, prefix):
     (project / "team.py").write_text(f"{prefix}def check(event):\n    raise ValueError(event.node + event.reason)\n")
-    assert (await run("python", "-m", "talos_stacks.hooks", "team:check")).endswith("ValueError: w1upgrade")
+    assert (await outcome("python", "-m", "talos_stacks.hooks", "team:check")).output.endswith(
+        "ValueError: w1upgrade\n"
+    )

@@ -3,7 +3,10 @@
 import asyncio
 import contextlib
 import json
+import re
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
@@ -11,10 +14,9 @@ from talos_stacks.clients.talos.kubernetes import Identity, server_and_ca
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.secrets.masking import mask
 from talos_stacks.lifecycle.hooks import entries
-from talos_stacks.lifecycle.hooks.spec import Hooks, Reason
+from talos_stacks.lifecycle.hooks.spec import Hooks, Reason, Result
 from talos_stacks.lifecycle.node.gate import Turn
 from talos_stacks.lifecycle.node.observation import read_open_records
-from talos_stacks.lifecycle.snapshots.restored_nodes import reconcile_nodes
 from talos_stacks.lifecycle.workload.decision import Change
 from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.machinery.clients import certificate_expiry
@@ -33,6 +35,7 @@ REASONS = {
     "removal": "replace",
     "reset": "remove",
 }
+INTERRUPTED = ["afterNode w1 reboot interrupted", "afterRollout interrupted"]
 REPAIR = Change(is_repair=True)
 
 
@@ -60,7 +63,7 @@ async def test_hook_runs_once_before_the_drain(memory, commands, operation):
 async def test_node_stays_up_if_a_hook_fails(memory, commands, operation, hook):
     commands.failing.add(hook)
     message = await refusal(memory, operation, "w1", health_checks=SETTINGS)
-    assert f"the hook {hook} failed: it exited with code 1: no quorum" in message
+    assert f"the hook {hook} failed: it exited with code 1" in message
     assert not {"cordon w1", "Reboot w1", "Install w1", "Shutdown w1", "Reset w1"} & set(memory.changes)
 
 
@@ -75,7 +78,7 @@ async def test_failed_retirement_fails_the_rollout_although_the_program_ends_as_
     commands.failing.add(hook)
     await refusal(memory, "removal", "w1", health_checks=SETTINGS, retiring=("w1",))
     with contextlib.suppress(OperationError):
-        await new_gate(memory).end_rollout(Hooks())
+        await new_gate(memory).end_rollout()
     assert commands.calls[2:] == [f"afterNode w1 remove {result}", "afterRollout failed"]
 
 
@@ -84,8 +87,9 @@ async def test_run_without_steps_repeats_a_failed_last_hook_with_its_result(memo
     commands.failing.add("afterNode")
     await gate.abandon(memory["w1"].ref)
     commands.failing.clear()
-    await new_gate(memory).finish()
-    assert commands.calls[2:] == ["afterNode w1 reboot failed"] * 2 and commands.owed == ["_rollout"]
+    commands.next_run()
+    await new_gate(memory).end_rollout()
+    assert commands.calls[2:4] == ["afterNode w1 reboot failed"] * 2 and commands.owed == []
 
 
 async def test_outage_of_a_replaced_node_lasts_until_it_has_joined(memory, commands):
@@ -97,15 +101,38 @@ async def test_outage_of_a_replaced_node_lasts_until_it_has_joined(memory, comma
     assert commands.calls[-1] == "afterNode w1 replace succeeded"
 
 
-async def test_outage_that_a_killed_run_has_left_ends_before_the_next_begins(memory, commands):
+@pytest.mark.parametrize("name", ["w1", "w2"])
+async def test_outage_that_a_killed_run_has_left_ends_before_the_next_begins(memory, commands, name):
     await take_down(memory, "w1")
-    await take_down(memory, "w2")
-    assert commands.calls == [
+    commands.next_run()
+    gate = await take_down(memory, name)
+    await gate.after(Turn(memory[name].ref))
+    await gate.end_rollout()
+    assert commands.calls[2:] == [
+        *INTERRUPTED,
         "beforeRollout",
-        "beforeNode w1 reboot",
-        "afterNode w1 reboot interrupted",
-        "beforeNode w2 reboot",
+        f"beforeNode {name} reboot",
+        f"afterNode {name} reboot succeeded",
+        "afterRollout succeeded",
     ]
+    assert commands.owed == []
+
+
+async def test_node_that_a_killed_run_has_left_down_gets_its_first_hook_again(memory, commands):
+    await take_down(memory)
+    commands.next_run()
+    await new_gate(memory).before(Turn(memory["w1"].ref, REPAIR))
+    assert commands.calls[2:] == [*INTERRUPTED, "beforeRollout", "beforeNode w1 reboot"]
+
+
+@pytest.mark.parametrize("is_same_run", [False, True])
+async def test_open_outage_does_not_stand_for_an_erasure(memory, commands, is_same_run):
+    await take_down(memory)
+    if not is_same_run:
+        commands.next_run()
+    commands.failing.add("beforeNode")
+    await refusal(memory, "reset", "w1", health_checks=SETTINGS)
+    assert "beforeNode w1 remove" in commands.calls and "Reset w1" not in memory.changes
 
 
 async def test_outage_of_the_same_batch_goes_on(memory, commands):
@@ -114,48 +141,14 @@ async def test_outage_of_the_same_batch_goes_on(memory, commands):
     assert commands.owed == ["_rollout", "w1"]
 
 
-async def test_resumed_outage_repeats_no_hook_that_has_succeeded(memory, commands):
-    await take_down(memory)
-    gate = await take_down(memory)
-    await gate.after(Turn(memory["w1"].ref))
-    await gate.end_rollout(Hooks())
-    assert commands.calls == [
-        "beforeRollout",
-        "beforeNode w1 reboot",
-        "afterNode w1 reboot succeeded",
-        "afterRollout succeeded",
-    ]
-    assert commands.owed == []
-
-
-async def test_restore_of_a_snapshot_from_the_middle_of_an_outage_skips_no_hook(memory, commands):
-    await take_down(memory)
-    await reconcile_nodes(memory.control_planes, memory.workers, (), memory.credentials, memory.wait_options())
-    assert commands.owed == ["_rollout", "w1"]
-    await take_down(memory)
-    assert commands.calls == ["beforeRollout", "beforeNode w1 reboot"] * 2
-
-
-async def test_record_that_cannot_be_written_keeps_no_worker_from_registering_after_a_restore(memory, commands):
-    await take_down(memory)
-    del memory.kubernetes.nodes["w2"]
-    memory.fail("patch configmaps*", HttpError(500))
-    await reconcile_nodes(memory.control_planes, memory.workers, (), memory.credentials, memory.wait_options())
-    (warning,) = memory.warnings
-    assert "may skip a hook" in warning and "ServiceRestart w2" in memory.changes and memory.clock.now < 60
-
-
-async def test_hook_that_was_killed_runs_again_before_the_node_goes_down(memory, commands):
-    commands.actions["beforeNode"] = kill
-    with pytest.raises(asyncio.CancelledError):
-        await take_down(memory)
+async def test_last_hook_that_was_killed_runs_again_before_the_node_goes_down(memory, commands):
     gate = await take_down(memory)
     commands.actions["afterNode"] = kill
     with pytest.raises(asyncio.CancelledError):
         await gate.after(Turn(memory["w1"].ref))
+    commands.next_run()
     await take_down(memory)
-    before, after = "beforeNode w1 reboot", "afterNode w1 reboot"
-    assert commands.calls[1:] == [before, before, f"{after} succeeded", f"{after} succeeded", before]
+    assert commands.calls[3:] == [*INTERRUPTED, "beforeRollout", "beforeNode w1 reboot"]
 
 
 async def test_failed_last_hook_keeps_the_next_node_up_until_it_succeeds(memory, commands):
@@ -166,8 +159,10 @@ async def test_failed_last_hook_keeps_the_next_node_up_until_it_succeeds(memory,
     await gate.fail(memory["w1"].ref)
     await gate.abandon_rollout()
     assert commands.calls[2:] == ["afterNode w1 reboot succeeded", "afterRollout failed"]
+    commands.next_run()
     with pytest.raises(OperationError, match="the hook afterNode failed"):
         await take_down(memory, "w2")
+    commands.next_run()
     commands.failing.clear()
     await take_down(memory, "w2")
     assert commands.owed == ["_rollout", "w2"]
@@ -181,32 +176,80 @@ async def test_failed_first_hook_is_followed_by_its_last_one(memory, commands):
     assert commands.calls[2:] == ["afterNode w1 reboot failed", "afterRollout failed"] and commands.owed == []
 
 
+async def test_failed_run_leaves_the_outage_of_a_node_that_is_still_changing(memory, commands):
+    await take_down(memory, "w1")
+    gate = await take_down(memory, "w2")
+    await gate.abandon_rollout({"w2"}.__contains__)
+    assert commands.calls[3:] == ["afterNode w1 reboot failed", "afterRollout failed"] and commands.owed == ["w2"]
+
+
+async def test_stopped_run_ends_its_rollout_but_not_the_outage_that_goes_on(memory, commands):
+    gate = await take_down(memory)
+    await gate.abandon_rollout(result=Result.INTERRUPTED)
+    assert commands.calls[2:] == ["afterRollout interrupted"] and commands.owed == ["w1"]
+
+
+async def test_run_calls_what_it_owes_while_kubernetes_is_down_and_only_once(memory, commands):
+    gate = await take_down(memory)
+    memory.fail("* configmaps*", HttpError(503))
+    await gate.fail(memory["w1"].ref)
+    for _ in range(2):
+        await new_gate(memory).abandon_rollout()
+    assert commands.calls[2:] == ["afterNode w1 reboot failed", "afterRollout failed"]
+
+
 @pytest.mark.parametrize("failing", [set(), {"afterNode"}])
 async def test_revert_that_removes_the_hooks_tries_what_is_owed_once(memory, commands, failing):
     await take_down(memory)
     commands.failing = failing
-    remembered = Hooks().to_remember(HOOKS.to_remember(Hooks()))
-    await new_gate(memory, Hooks()).end_rollout(remembered)
+    commands.next_run(Hooks().to_remember(HOOKS.to_remember(())))
+    await new_gate(memory, Hooks()).end_rollout()
     assert commands.calls[2:] == ["afterNode w1 reboot interrupted", "afterRollout succeeded"] and commands.owed == []
-    assert any("do its work yourself" in line for line in memory.lines) is bool(failing)
+    assert any("check that its work is done" in line for line in memory.lines) is bool(failing)
 
 
-async def test_owed_hook_outlasts_other_nodes_if_only_it_is_removed(memory, commands):
+@pytest.mark.parametrize("stored_by", ["this release", "0.16.0"])
+@pytest.mark.parametrize("failing", [set(), {"afterNode"}])
+async def test_changed_hooks_end_with_the_old_commands_and_begin_with_the_new(memory, commands, failing, stored_by):
     await take_down(memory)
-    gate = new_gate(memory, Hooks({"beforeNode": COMMANDS["beforeNode"]}, "memory", 60.0))
-    await gate.before(Turn(memory["w2"].ref))
-    await gate.end_rollout(HOOKS)
-    assert "afterNode w1 reboot interrupted" in commands.calls and commands.owed == []
+    if stored_by == "0.16.0":
+        old = {"phase": "open", "owes": True, "result": None}
+        outage = old | {"address": memory["w1"].address, "reason": "reboot"}
+        stored = memory.kubernetes.objects["configmaps"][entries.NAME]
+        stored["data"] = {"_rollout": json.dumps(old), "w1": json.dumps(outage)}
+    changed = Hooks({hook: ["true", f"new {hook}"] for hook in COMMANDS}, "memory", 60.0)
+    commands.failing = failing
+    commands.next_run(changed.to_remember(changed.to_remember(HOOKS.to_remember(()))))
+    await new_gate(memory, changed).begin_outage(memory["w1"].ref, Reason.REBOOT, is_repair=False)
+    corrected = ["new afterNode w1 reboot interrupted"] if failing else []
+    begun = ["new beforeRollout", "new beforeNode w1 reboot"]
+    assert commands.calls[2:] == [INTERRUPTED[0], *corrected, INTERRUPTED[1], *begun]
 
 
-async def test_failing_hooks_do_not_block_a_repair(memory, commands):
-    await take_down(memory, "w2")
-    commands.failing = set(COMMANDS)
-    gate, turn = new_gate(memory), Turn(memory["w1"].ref, REPAIR)
-    await gate.before(turn)
-    await gate.begin_outage(turn.machine, Reason.ROLLBACK, is_repair=True)
-    await gate.after(turn)
-    assert commands.owed == ["_rollout", "w1", "w2"]
+@pytest.mark.parametrize("hook", ["beforeRollout", "beforeNode"])
+@pytest.mark.parametrize("reason", Reason)
+@pytest.mark.parametrize("node", ["ready", "not ready", "unknown"])
+async def test_failed_hook_stops_all_but_the_repair_of_a_node_without_pods(memory, commands, hook, reason, node):
+    commands.failing.add(hook)
+    if node == "not ready":
+        memory.kubernetes.set_ready("w1", False)
+    if node == "unknown":
+        memory.fail("* nodes*", HttpError(503))
+    goes_on = node == "not ready" and reason in ("reboot", "upgrade", "rollback", "power-off")
+    with contextlib.nullcontext() if goes_on else pytest.raises(OperationError, match=f"the hook {hook} failed"):
+        await new_gate(memory).begin_outage(memory["w1"].ref, reason, is_repair=True)
+    assert any("continues, because its Node is not ready" in line for line in memory.warnings) is goes_on
+
+
+async def test_failed_hook_keeps_a_dead_node_from_being_erased(memory, commands):
+    memory["w1"].power_off()
+    commands.failing.add("beforeNode")
+    assert "the hook beforeNode failed" in await refusal(memory, "removal", "w1", health_checks=SETTINGS)
+    assert "w1" in memory.kubernetes.nodes
+    commands.failing.clear()
+    commands.next_run()
+    await run(memory, "removal", "w1", health_checks=SETTINGS)
+    assert commands.calls[4:] == ["beforeRollout", "beforeNode w1 replace"] and "w1" not in memory.kubernetes.nodes
 
 
 @pytest.mark.parametrize(
@@ -219,12 +262,26 @@ async def test_kubernetes_that_cannot_write_does_not_block_its_repair(memory, co
     await gate.before(turn)
     await gate.begin_outage(turn.machine, Reason.REBOOT, is_repair=change.is_repair)
     await gate.after(turn)
-    assert commands.calls == [] and any("no hook can run" in line for line in memory.lines)
+    assert commands.calls == ["beforeRollout", "beforeNode cp1 reboot", "afterNode cp1 reboot succeeded"]
+
+
+async def test_output_goes_only_to_a_private_file_which_the_error_names(memory, commands):
+    commands.failing.add("beforeNode")
+    message = await refusal(memory, "reboot", "w1", health_checks=SETTINGS)
+    file = Path(re.search(r"its output is in (\S+);", message)[1])
+    assert file.read_text() == "the output of beforeNode" and file.stat().st_mode & 0o777 == 0o600
+    assert "the output of" not in "".join([message, *memory.lines]) and "logs" not in file.parts
+
+
+async def test_missing_secret_stops_the_rollout_before_its_first_hook(memory, commands):
+    hooks = replace(HOOKS, secrets={"WEBHOOK": "chat"})
+    message = await refusal(memory, "reboot", "w1", health_checks=HealthChecks(hooks=hooks))
+    assert "rollout.hooks.secrets.WEBHOOK: the secret chat" in message and commands.calls == []
 
 
 async def test_healthy_node_stays_up_if_its_hook_cannot_be_recorded(memory, commands):
     memory.fail("* configmaps*", HttpError(403))
-    with pytest.raises(OperationError, match="no hook can run"):
+    with pytest.raises(OperationError, match="cannot keep the record"):
         await take_down(memory)
     assert commands.calls == []
 
@@ -247,7 +304,7 @@ async def test_lab_runs_hooks_only_on_request(memory, commands, monkeypatch, var
 async def test_observation_shows_what_is_owed_and_runs_nothing(memory, commands):
     await take_down(memory)
     found = await read_open_records(memory.workers, memory.control_planes, memory.credentials)
-    assert "w1: the hook afterNode has yet to succeed; run `talos-stacks up`" in map(str, found.records)
+    assert "w1: the hook afterNode is still owed; run `talos-stacks up`" in map(str, found.records)
     assert len(commands.calls) == 2
 
 
@@ -266,7 +323,7 @@ async def test_text_from_the_cluster_never_reaches_a_hook(memory, commands, key,
     entry = {"address": "192.0.2.9", "reason": "reboot", "phase": "open", "owes": True} | fields
     metadata = {"name": entries.NAME, "namespace": "kube-system"}
     memory.kubernetes.add("configmaps", {"metadata": metadata, "data": {key: json.dumps(entry)}})
-    await new_gate(memory).end_rollout(Hooks())
+    await new_gate(memory).end_rollout()
     assert commands.calls == []
 
 
