@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
+from typing import Any
 
 import pulumi
 from pulumi.runtime import settings
@@ -38,7 +39,7 @@ def hook_supplies(topology: Topology, config: pulumi.Config, state: DeployedStat
         return None
     folder = project_folder()
 
-    def to_text(values: Mapping[str, str]) -> str:
+    def to_text(values: Mapping[str, Any]) -> str:
         with as_run_error(SecretFileError):
             secrets = {name: read_secret_file(value, folder) or value for name, value in values.items()}
         return this_run.Supplies(secrets, remembered).text

@@ -15,6 +15,7 @@ from pathlib import Path
 from talos_stacks.clients.proxy_rules import without_proxy
 from talos_stacks.core.environment import Scoped
 from talos_stacks.core.secrets.masking import mask
+from talos_stacks.core.secrets.public import public_command
 from talos_stacks.core.transient_file import transient_file
 from talos_stacks.core.watchdog import watchdog
 from talos_stacks.findings import NOTHING, Finding
@@ -52,9 +53,8 @@ def find_missing(commands: Commands) -> Iterator[Finding]:
             hint = "install it on PATH, or name an executable file by its path from the project, such as hooks/silence"
             if os.sep in program:
                 hint = "create it, and run `chmod +x` on it"
-            yield Finding.at(
-                ("rollout", "hooks", hook), NOTHING, f"{program} does not exist or is not executable", hint
-            )
+            problem = f"{_shown(program)} does not exist or is not executable"
+            yield Finding.at(("rollout", "hooks", hook), NOTHING, problem, hint)
 
 
 def expand(arguments: Sequence[str], variables: Mapping[str, str]) -> list[str]:
@@ -88,7 +88,7 @@ async def run(
             )
         except OSError as error:
             hint = f"; {_SCRIPT_HINT}" if shutil.which(_program(program)) else ""
-            return Outcome(f"cannot start {program}: {error.strerror}{hint}")
+            return Outcome(f"cannot start {_shown(program)}: {error.strerror}{hint}")
         failure = await _wait(process, timeout)
         if output.seek(max(0, output.seek(0, os.SEEK_END) - _KEPT_OUTPUT)):
             output.readline()  # It is cut, and masking would miss half a secret.
@@ -111,6 +111,10 @@ async def _wait(process: asyncio.subprocess.Process, timeout: float) -> str:
     if code < 0:
         return f"it was ended by signal {-code}"
     return f"it exited with code {code}" if code else ""
+
+
+def _shown(program: str) -> str:
+    return public_command([program])[0]
 
 
 def _program(name: str) -> str:

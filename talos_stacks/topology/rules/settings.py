@@ -68,7 +68,7 @@ def check_health_check_hold(topology: Topology) -> Iterator[Finding]:
 
 
 def check_hook_secrets(topology: Topology) -> Iterator[Finding]:
-    """Reject an argument that stands for a secret, because every user of the computer can read arguments."""
+    """Reject an argument of a hook that stands for a secret, because the process list shows arguments."""
     hooks = topology.rollout.hooks
     for hook, arguments in hooks.commands.items():
         prefix = r"\$\(" if has_script(arguments) else r"\$[({]?"

@@ -55,7 +55,7 @@ async def test_each_call_gets_the_checks_of_the_configuration():
 
 
 @pytest.mark.slow
-def test_program_configures_the_provider_with_the_checks_of_the_stack_file():
+def test_program_configures_the_provider_with_the_checks_of_the_stack_file_as_a_secret():
     stack = lab_cluster() | {"rollout": {"healthChecks": ["rook-ceph"]}}
     config = requests(stack, preview=True)["talos-lifecycle", "machines"].object
-    assert HealthChecks.parse(config["healthChecks"]).checks == CEPH_CHECKS.checks
+    assert HealthChecks.parse(config["healthChecks"]["value"]).checks == CEPH_CHECKS.checks
