@@ -286,7 +286,7 @@ def is_private(change: Change, value: Any) -> bool:
 def for_publication(change: Change) -> Change:
     """Return a change without its private values. Of a text with several lines, only their number is shown anyway."""
     old, new = (
-        Redacted(side, certain=False) if is_private(change, side) and "\n" not in side else side
+        Redacted(side, certain=False) if "\n" not in str(side) and is_private(change, side) else side
         for side in (change.old, change.new)
     )
     return replace(change, old=old, new=new)

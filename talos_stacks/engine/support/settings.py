@@ -1,5 +1,6 @@
 """The cluster and the foundation of a stack file, as a support archive has them."""
 
+import re
 from typing import Any
 
 from talos_stacks.core.secrets.formats import REDACTED
@@ -12,6 +13,7 @@ from talos_stacks.topology.manifests import SECRET_REFERENCE
 
 _PROSE = "Any text, at all!"
 """A key that accepts this takes free text."""
+_NUMBER_OR_ID = re.compile(r"(?:sha256:)?[0-9A-Fa-f:-]+|age1[0-9a-z]{58}")
 _NAMING_KEYS = ("busPath", "check", "extensions", "importFrom", "installDisk", "loadBalancer", "systemLabelsToWipe")
 """The keys that accept any text, but hold a name."""
 
@@ -57,7 +59,8 @@ def _public_list(items: list[Any], keys: KeyTree | None, name: str) -> list[Any]
 def _is_public(value: object, keys: KeyTree | None, name: str) -> bool:
     text = str(value)
     if keys and keys.accepts(value) and not keys.accepts(_PROSE):  # The key has a format of its own.
-        return not isinstance(value, str) or is_public_name(text) or not keys.accepts(f"{text}x")
+        has_literal = "'" in text or '"' in text  # as in a condition
+        return bool(_NUMBER_OR_ID.fullmatch(text)) or (is_public_name(text) and not has_literal)
     if keys and name in _NAMING_KEYS:
         return is_public_name(text)
     if SECRET_REFERENCE.fullmatch(text):
