@@ -892,6 +892,11 @@ Security:
   - text: A support archive has no secret, even if a node's log prints one.
     every_run:
       - canaries/test_support.py::test_no_secret_is_in_the_archive_although_the_logs_print_them
+  - text: A secret in the stack file reaches no plan, log, support archive or unencrypted state, whichever key has it.
+    every_run:
+      - canaries/test_stack_file.py::test_certain_secret_is_found_under_every_key_and_never_shown
+      - canaries/test_stack_file.py::test_archive_has_no_token_of_any_key
+      - canaries/test_stack_file.py::test_token_in_free_text_reaches_neither_a_plan_nor_the_unencrypted_state
   - text: The credential of `talos-stacks talosctl` and `kubectl` does not outlive the command.
     every_run:
       - cli/test_wrappers.py::test_credential_is_gone_after_sigkill_of_the_whole_group
