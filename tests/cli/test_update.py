@@ -41,6 +41,7 @@ TIME, DISCOVERY = "patches/all/26-time.yaml.j2", "patches/all/35-discovery.yaml.
 GUARD = "patches/requires-newer-talos-stacks.txt"
 VERSION = version("talos-stacks")
 Update = Callable[..., tuple[int, str, str]]
+ETCD_SUBNETS = "cluster.etcd.advertisedSubnets"
 OFFERED_RULES = "out/talos-stacks-update/.gitignore"
 
 
@@ -60,12 +61,18 @@ def update(run: Run, tmp_path: Path) -> Update:
 
 
 def configs(project: Path) -> dict[str, str]:
-    """Return the final machine configs of the project's only stack, which must be valid."""
+    """Return the final machine configs of the project's only stack, which must be valid.
+
+    They lack etcd's subnets, which the built-in patch has narrowed since the old projects copied it.
+    """
     (name,) = stackfile.names(project)
     plan = make_plan(stackfile.read(name, project).config["cluster"], patches=project / "patches")
-    return {
-        node.name: build_final_config(plan.topology, node, plan.patches[node.name]).text for node in plan.topology.nodes
-    }
+    finals = (build_final_config(plan.topology, node, plan.patches[node.name]) for node in plan.topology.nodes)
+    return {final.node.name: re.sub(r"advertisedSubnets:\n( +- .*\n)+", "\n", final.text) for final in finals}
+
+
+def changed_settings(out: str) -> set[str]:
+    return set(re.findall(r"^    [-+~] (\S+?)(?:\[\d+\])?:", out.partition("machine config of")[2], re.MULTILINE))
 
 
 def own_patches(project: Path) -> set[str]:
@@ -79,7 +86,7 @@ def append(path: Path, text: str) -> None:
 def test_unmodified_project_becomes_a_new_one(project: Path, update: Update, run: Run, tmp_path: Path) -> None:
     before = configs(project)
     code, out, _ = update("--yes")
-    assert code == 0 and "the patch files change no machine config" in out
+    assert code == 0 and changed_settings(out) == {ETCD_SUBNETS}
     gitlab, note = sorted(out.partition("left to you:\n")[2].partition("\nupdated to")[0].splitlines())
     assert gitlab.startswith("  if you use GitLab, renew your copy")
     assert note.startswith("  take the upgrade steps") and "`talos-stacks preview` shows every change" in out
@@ -134,10 +141,9 @@ def test_patches_newer_than_the_project_are_enabled(stack: str, update: Update, 
     code, out, _ = update("--yes")
     assert code == 0 and own_patches(project) == set()
     if stack == "prod":  # The upgrade notes name this corrected rule of the firewall.
-        changes = re.findall(r"^    [-+~] (\S+?):", out.partition("machine config of")[2], re.MULTILINE)
-        assert set(changes) == {"NetworkRuleConfig/cilium-hubble"}
+        assert changed_settings(out) == {ETCD_SUBNETS, "NetworkRuleConfig/cilium-hubble"}
     else:
-        assert "the patch files change no machine config" in out and configs(project) == before
+        assert changed_settings(out) == {ETCD_SUBNETS} and configs(project) == before
     assert os.access(project / "provider/pulumi-resource-talos-lifecycle", os.X_OK)
     assert "talos-lifecycle" in (project / "Pulumi.yaml").read_text()
 
@@ -147,7 +153,7 @@ def test_machine_config_change_is_shown_by_node(update: Update, tmp_path: Path) 
     stack = project / "Pulumi.lab.yaml"
     stack.write_text(stack.read_text().replace("role: worker", "role: system", 1))
     code, out, _ = update("--dry-run")
-    assert code == 0 and "the machine config of 1 node changes:\n  lab/lab-worker-01:" in out
+    assert code == 0 and "the machine config of 4 nodes changes:" in out and "\n  lab/lab-worker-01:" in out
     assert "talos-stacks/role" in out
 
 

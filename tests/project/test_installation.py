@@ -68,7 +68,7 @@ def test_new_project_needs_no_patches_folder_and_its_clone_installs_the_same_whe
 
 def test_update_moves_an_old_project_to_the_wheel(wheel: Path, tmp_path: Path) -> None:
     project = old_project(tmp_path / "old")
-    assert "the patch files change no machine config" in run(wheel, "talos-stacks", "update", "--yes", cwd=project)
+    assert "cluster.etcd.advertisedSubnets" in run(wheel, "talos-stacks", "update", "--yes", cwd=project)
     assert not list(project.glob("patches/**/*.yaml*"))
     shutil.copytree(ROOT / "patches/node", project / "patches/node")  # the GPU node needs its kernel modules
     check = run(wheel, ".venv/bin/talos-stacks", "check", "--without-secrets", cwd=project)
