@@ -221,6 +221,7 @@ def deployed(fake_nodes, empty_memory, bundle, tmp_path, monkeypatch):
 def running(memory, run, tmp_path, monkeypatch):
     """The cluster in memory, and an encrypted snapshot of it."""
     project = enter_project(memory, run, tmp_path, monkeypatch)
+    monkeypatch.setenv("PULUMI_STACK", "lab")
     memory_pulumi(tmp_path, monkeypatch)
     write_stack(project.stack | {"rollout": {"timeout": 60}})
     with_second_disk(memory["w1"])

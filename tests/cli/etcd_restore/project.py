@@ -144,7 +144,6 @@ def _applied_config(machine):
 def enter_project(memory, run, tmp_path, monkeypatch):
     """Change to a new project whose commands reach the cluster in memory."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("PULUMI_STACK", "lab")
     project = Project(memory, run)
     for node in memory.control_planes:
         memory.after(f"Reset {node.name}", memory[node.name].files.clear)
