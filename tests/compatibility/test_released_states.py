@@ -6,7 +6,7 @@ tests/e2e/test_released_state.py takes these states through Pulumi itself.
 import pytest
 
 from talos_stacks.machineconfig.built_in import built_in_patches
-from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, RELEASES, stored_stacks, unpack
+from tests.compatibility.releases import FORMAT_1, FORMAT_2, FORMAT_3, FORMAT_12, RELEASES, stored_stacks, unpack
 from tests.compatibility.replay import preview
 from tests.components.offline import no_network as no_network
 from tests.e2e.support.rehearsal import kind_and_name
@@ -31,6 +31,8 @@ EXPECTED = {
         ("ManifestSecrets", "create"),
         ("Manifests", "update manifests secrets"),
     },
+    # The provider gets the hooks in their new form, and what they need.
+    (FORMAT_12, "racks"): {("talos-lifecycle", "update healthChecks hookSupplies")},
 }
 
 

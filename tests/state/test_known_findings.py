@@ -17,7 +17,8 @@ from talos_stacks.state.update_records import KNOWN_FINDINGS
 from talos_stacks.topology.port_forwards import forwarded_addresses
 from tests.components.changes.support import PARENT, deployed_resources
 from tests.e2e.support.small import small_cluster
-from tests.versions import CONTRACT_1_13
+from tests.machineconfig.cilium_stacks import cilium_agent
+from tests.versions import CONTRACT_1_13, CONTRACT_1_14
 
 FIREWALL = {"talosApi": ["198.51.100.7/32"], "kubernetesApi": ["198.51.100.7/32"]}
 ACCESS = {"talosAccess": {"developers": ["os:reader"]}}
@@ -84,6 +85,11 @@ EXISTING_NETWORK = small_cluster("openstack")["platform"] | {
 ON_EXISTING_NETWORK = {"kind": "openstack", "platform": EXISTING_NETWORK}
 
 
+def with_cilium_agent(version):
+    agent = json.dumps(cilium_agent(f"quay.io/cilium/cilium:{version}"))
+    return {**NO_CNI, "versions": {**CONTRACT_1_14, "talos": "v1.15.0"}, "controlplane": inline(agent)}
+
+
 def on_aws(address, **keys):
     return {
         "platform": {"kind": "bare-metal", "talosPlatform": "aws"},
@@ -119,6 +125,7 @@ CASES = {
         {**network(cni="none", kubeProxy=True), **cilium()},
         {**network(cni="none", kubeProxy=False), **cilium()},
     ),
+    "cilium-version": (with_cilium_agent("v1.20.6"), with_cilium_agent("v1.20.1")),
     "cilium-ports": (
         {**NO_CNI, **cilium(), "firewall": FIREWALL},
         {**network(cni="none", kubeProxy=True, cniPorts={"udp": [9]}), **cilium(), "firewall": FIREWALL},
