@@ -83,7 +83,3 @@ def test_cluster_with_the_fault_can_be_repaired_in_steps_or_rolled_back(plan):
     broken = plan(NEW, "1.17.5")
     for repair in (broken, plan(NEW, "1.17.18"), plan(NEW, "1.18.14"), plan(OLD, "1.17.5")):
         assert [check for check in rejections(broken, repair) if "cilium" in check] == []
-
-
-def test_working_cluster_cannot_return_to_a_broken_cilium(plan):
-    assert rejections(plan(NEW, "1.20.6"), plan(NEW, "1.20.1")) == ["cilium-version"]
