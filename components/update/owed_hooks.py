@@ -12,9 +12,9 @@ from talos_stacks.clients.talos import Credentials
 from talos_stacks.clients.talos.pool import Addressable
 from talos_stacks.core.errors import PulumiError
 from talos_stacks.lifecycle.health.polling import WaitOptions
-from talos_stacks.lifecycle.hooks.spec import Hooks, Result
+from talos_stacks.lifecycle.hooks.spec import Hooks, Result, Supplies
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node.task_inputs import hooks_of, remembered_hooks
+from talos_stacks.lifecycle.node.task_inputs import hooks_of, stored_supplies
 from talos_stacks.lifecycle.updates.admin_credentials import admin_candidates
 from talos_stacks.project.secret_files import SecretFileError, read_secret_file
 from talos_stacks.state.deployed import DeployedState
@@ -31,20 +31,18 @@ from ..runtime.sdk import at_end_of_run, is_dry_run, is_inline_program, when_int
 
 
 def hook_supplies(topology: Topology, config: pulumi.Config, state: DeployedState) -> pulumi.Output[str] | None:
-    """Return the text of the `Supplies`, as a secret, or None if the stack has never had a hook to remember."""
-    hooks = hooks_of(topology)
-    remembered = hooks.to_remember(remembered_hooks(state.resources))
-    names = {name for known in (*remembered, hooks) for name in known.secrets.values()}
-    if not (remembered or names):
+    """Return the text of the `Supplies`, as a secret, or None if the stack has never had a hook."""
+    hooks, stored = hooks_of(topology), stored_supplies(state.resources)
+    if not (hooks or stored.remembered):
         return None
     folder = project_folder()
 
     def to_text(values: Mapping[str, Any]) -> str:
         with as_run_error(SecretFileError):
-            secrets = {name: read_secret_file(value, folder) or value for name, value in values.items()}
-        return this_run.Supplies(secrets, remembered).text
+            secrets = {name: read_secret_file(value, folder) or value for name, value in values.items() if value}
+        return stored.including(hooks, secrets).text
 
-    found = {name: value for name in names if (value := config.get_secret(name)) is not None}
+    found = {name: config.get_secret(name) for name in hooks.secrets.values()}
     return pulumi.Output.secret(pulumi.Output.from_input(found).apply(to_text))
 
 
@@ -89,10 +87,10 @@ class OwedHooks:
 
 async def prepare_hooks(topology: Topology, config: pulumi.Config, state: DeployedState) -> OwedHooks | None:
     """Call this before the first node changes. Return None if no hook can begin. Raises ``pulumi.RunError``."""
-    if is_dry_run() or not state.has_cluster(topology):
+    if is_dry_run():
         return None
     if supplies := hook_supplies(topology, config, state):
-        this_run.supply(this_run.Supplies.parse(await supplies.future() or ""))
+        this_run.supply(Supplies.parse(await supplies.future() or ""))
     hooks, log = hooks_of(topology), current_program().log
     if not hooks:
         return None

@@ -28,7 +28,7 @@ from talos_stacks.engine.processes import is_running
 from talos_stacks.lifecycle.health.polling import WaitOptions
 from talos_stacks.lifecycle.hooks import this_run
 from talos_stacks.lifecycle.hooks.gate import HookGate
-from talos_stacks.lifecycle.hooks.spec import Hooks, Result
+from talos_stacks.lifecycle.hooks.spec import Hooks, Result, Supplies
 from talos_stacks.lifecycle.node.spec import NodeRef
 
 _COMMAND = (sys.executable, "-P", "-m", "talos_stacks.engine.hook_keeper")
@@ -42,7 +42,7 @@ class Handover:
     hooks: Hooks
     control_planes: Sequence[NodeRef]
     credentials: Credentials = field(repr=False)
-    supplies: this_run.Supplies = field(default_factory=this_run.supplies)
+    supplies: Supplies = field(default_factory=this_run.supplies)
     forwards: Mapping[str, str] = field(default_factory=address_map.in_use)
     proxies: address_map.Proxies = field(default_factory=address_map.proxies_in_use)
     public: Mapping[str, str] = field(default_factory=address_map.public_in_use)

@@ -82,7 +82,7 @@ HAD_ENTRIES = "hadManifestEntries"
 KNOWN_FINDINGS = "knownFindings"
 """The output beside ``BEGUN`` that has the keys of the findings that the cluster has run with."""
 LAST_HOOKS = "lastHooks"
-"""The secret output beside ``BEGUN`` with the commands that can be owed after the stack has changed its hooks."""
+"""The secret output beside ``BEGUN`` with the `Supplies` of the hooks, for one that is owed after a change."""
 
 
 @dataclass(frozen=True)

@@ -17,6 +17,6 @@ def convert_cluster_outputs(outputs: Mapping[str, Any], stack_outputs: Mapping[s
     return {**outputs, "kubeconfig": outputs.get("kubeconfig") or stack_outputs.get("kubeconfig") or ""}
 
 
-def convert_last_hooks(stored: Any) -> list[Any]:
-    """Return the versions of the hooks in ``lastHooks``. Release 0.16.0 stored only one."""
-    return stored if isinstance(stored, list) else [stored]
+def convert_last_hooks(stored: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return the value of ``lastHooks``. Release 0.16.0 stored one version of the hooks, and no secrets."""
+    return {"remembered": [stored], "secrets": {}} if "commands" in stored else stored

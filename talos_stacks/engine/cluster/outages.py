@@ -23,10 +23,10 @@ from talos_stacks.engine.tools import PULUMI, find_tool
 from talos_stacks.lifecycle.hooks import command as hook_command
 from talos_stacks.lifecycle.hooks import this_run
 from talos_stacks.lifecycle.hooks.gate import HookGate
-from talos_stacks.lifecycle.hooks.spec import Result
+from talos_stacks.lifecycle.hooks.spec import Result, Supplies
 from talos_stacks.lifecycle.node.losses import describe_erased_disks, describe_losses
 from talos_stacks.lifecycle.node.spec import NodeRef
-from talos_stacks.lifecycle.node.task_inputs import drain_guard_of, hooks_of, remembered_hooks, routes_during_moves
+from talos_stacks.lifecycle.node.task_inputs import drain_guard_of, hooks_of, routes_during_moves, stored_supplies
 from talos_stacks.lifecycle.rollout.outcome import OutcomeCheck
 from talos_stacks.state.update_records import NONE_CHANGED
 from talos_stacks.topology import KubeadmNode, Node
@@ -70,8 +70,9 @@ class CommandLock:
             try:
                 yield check
             except BaseException as error:
-                _abandon_hooks(context, Result.FAILED if isinstance(error, Exception) else Result.INTERRUPTED)
+                _end_hooks(context, Result.FAILED if isinstance(error, Exception) else Result.INTERRUPTED)
                 raise
+            _end_hooks(context, Result.SUCCEEDED)
 
     @contextmanager
     def _locked(self) -> Iterator[Callable[[], None]]:
@@ -100,19 +101,18 @@ class CommandLock:
 
 def _supply_hooks(context: ClusterContext) -> None:
     """A secret that cannot be read is left out, so that it stops only a command that runs a hook."""
-    remembered = remembered_hooks(context.state.resources) if context.state else ()
-    names = {name for hooks in (*remembered, hooks_of(context.topology)) for name in hooks.secrets.values()}
-    config: dict[str, object] = {}
-    if names:
+    hooks = hooks_of(context.topology)
+    secrets: dict[str, str] = {}
+    if hooks.secrets:
         with suppress(CliError):
-            decrypted = backend.secret_config(context.stack)
-            # A program of the user's own may keep its secrets in the namespace of its project.
-            config = {**{key.rpartition(":")[2]: value for key, value in decrypted.items()}, **decrypted}
-    this_run.supply(this_run.Supplies({name: str(config[name]) for name in names & config.keys()}, remembered))
+            secrets = backend.secret_config(context.stack)
+    # The state also has the secrets that a program of the user's own gets from elsewhere.
+    stored = stored_supplies(context.state.resources) if context.state else Supplies()
+    this_run.supply(stored.including(hooks, secrets))
 
 
-def _abandon_hooks(context: ClusterContext, result: Result = Result.FAILED) -> None:
-    """Run the hooks that a command owes, because it has failed or was stopped."""
+def _end_hooks(context: ClusterContext, result: Result) -> None:
+    """Run the hooks that a command still owes."""
     if this_run.own_entries():
         gate = HookGate(context.members, context.credentials, context.wait_options, hooks_of(context.topology))
         run_async(lambda: gate.abandon_rollout(result=result))
@@ -174,7 +174,7 @@ def find_open_work(context: ClusterContext, *, besides: str = "") -> CliError | 
         run_async(lambda: check.repeat_gates(is_partial=True))
         run_async(lambda: check.require_nothing_open(besides))
     except CliError as error:
-        _abandon_hooks(context)
+        _end_hooks(context, Result.FAILED)
         return error
     return None
 

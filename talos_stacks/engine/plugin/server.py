@@ -38,6 +38,7 @@ lazy from talos_stacks.engine.destroy.resets import write_from_provider
 lazy from talos_stacks.engine.destroy.snapshot import DestroySnapshot
 lazy from talos_stacks.lifecycle.health.polling import WaitOptions
 lazy from talos_stacks.lifecycle.hooks import this_run
+lazy from talos_stacks.lifecycle.hooks.spec import Supplies
 lazy from talos_stacks.lifecycle.node_removal.reset_guard import ResetGuard
 lazy from talos_stacks.lifecycle.snapshots.storage import SnapshotError
 lazy from talos_stacks.machinery.clients import certificate_expiry
@@ -165,7 +166,7 @@ class Plugin(sdk.Provider):
         add_credentials(config)
         add_secrets([config.get(_CLOUD) or ""])
         if supplies := config.get(_HOOK_SUPPLIES):
-            this_run.supply(this_run.Supplies.parse(supplies))
+            this_run.supply(Supplies.parse(supplies))
         self._keys = {name: config[name] for name in _KEYS if config.get(name)}
         routes = (_ADDRESS_MAP, _REMOTE_ACCESS, PUBLIC_ADDRESSES)
         self._credentials = {

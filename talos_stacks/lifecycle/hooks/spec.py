@@ -3,9 +3,11 @@
 import hashlib
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from enum import StrEnum
 from typing import Any
+
+from talos_stacks.core.formats.state import convert_last_hooks
 
 _REMEMBERED = 8
 """How many versions of the hooks the state keeps."""
@@ -18,6 +20,9 @@ class Hook(StrEnum):
     BEFORE_NODE = "beforeNode"
     AFTER_NODE = "afterNode"
     AFTER_ROLLOUT = "afterRollout"
+
+
+_LAST_HOOKS = (Hook.AFTER_NODE, Hook.AFTER_ROLLOUT)
 
 
 class Reason(StrEnum):
@@ -80,13 +85,35 @@ class Hooks:
         arguments = self.commands.get(hook)
         return hashlib.sha256(json.dumps(arguments).encode()).hexdigest()[:16] if arguments else ""
 
-    def to_remember(self, remembered: Sequence[Hooks]) -> tuple[Hooks, ...]:
-        """Return what the state keeps, the oldest first: the commands that can be owed after the stack has changed."""
-        last = {hook.value: self.commands[hook] for hook in (Hook.AFTER_NODE, Hook.AFTER_ROLLOUT) if self.digest(hook)}
-        if not last:
-            return tuple(remembered)
-        earlier = [other for other in remembered if other.commands != last]
-        return (*earlier, replace(self, commands=last))[-_REMEMBERED:]
-
 
 NO_HOOKS = Hooks()
+
+
+@dataclass(frozen=True)
+class Supplies:
+    """What hooks need besides the topology. The state keeps it, because a revert can remove a hook that is owed."""
+
+    remembered: tuple[Hooks, ...] = ()
+    """The last hooks that an earlier run may owe, the oldest first."""
+    secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
+    """The values of the stack secrets that hooks name, as far as they are known."""
+
+    @property
+    def text(self) -> str:
+        return json.dumps(asdict(self), sort_keys=True)
+
+    @classmethod
+    def parse(cls, text: str) -> Supplies:
+        values = convert_last_hooks(json.loads(text))
+        return cls(tuple(map(Hooks.parse, values["remembered"])), values["secrets"])
+
+    def including(self, hooks: Hooks, secrets: Mapping[str, str]) -> Supplies:
+        """Add the stack's present hooks, with the values of their secrets."""
+        remembered = self.remembered
+        if last := {str(hook): hooks.commands[hook] for hook in _LAST_HOOKS if hook in hooks.commands}:
+            earlier = [other for other in remembered if other.commands != last]
+            remembered = (*earlier, replace(hooks, commands=last))[-_REMEMBERED:]
+        names = {name for known in (*remembered, hooks) for name in known.secrets.values()}
+        return Supplies(
+            remembered, {name: value for name, value in {**self.secrets, **secrets}.items() if name in names}
+        )

@@ -3,10 +3,7 @@
 The entries that a run has begun are files on this computer, so it knows what it owes even while the cluster is down.
 """
 
-import json
 import shutil
-from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from talos_stacks.core import run_log
@@ -14,27 +11,7 @@ from talos_stacks.core.errors import OperationError
 from talos_stacks.core.files import PRIVATE, ignore_folder, replace_file
 from talos_stacks.core.secrets.masking import add_secrets
 from talos_stacks.lifecycle.hooks.entries import Entry
-from talos_stacks.lifecycle.hooks.spec import Hooks
-
-
-@dataclass(frozen=True)
-class Supplies:
-    """What the hooks need besides the topology."""
-
-    secrets: Mapping[str, str] = field(default_factory=dict, repr=False)
-    """The values of the stack secrets that hooks name. One that the stack lacks is left out."""
-    remembered: Sequence[Hooks] = ()
-    """The hooks that an earlier run may owe, the oldest first."""
-
-    @property
-    def text(self) -> str:
-        return json.dumps(asdict(self), sort_keys=True)
-
-    @classmethod
-    def parse(cls, text: str) -> Supplies:
-        values = json.loads(text)
-        return cls(values["secrets"], tuple(map(Hooks.parse, values["remembered"])))
-
+from talos_stacks.lifecycle.hooks.spec import Supplies
 
 _SUPPLIES: dict[Path | None, Supplies] = {}
 """By the run's log, because one process can run the inline programs of several stacks at once."""

@@ -1,6 +1,5 @@
 """Build the settings and the routes that all node operations share from the topology."""
 
-import json
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -8,14 +7,13 @@ from ipaddress import IPv4Address, IPv6Address
 from typing import Any
 
 from talos_stacks.core import tokens
-from talos_stacks.core.formats.state import convert_last_hooks
 from talos_stacks.core.ports import TALOS_API_PORT
 from talos_stacks.lifecycle.node.spec import NodeRef
 from talos_stacks.state import StateIndex
 from talos_stacks.state.update_records import LAST_HOOKS
 from talos_stacks.topology import KubeadmNode, Node, Topology, port_forwards
 lazy from talos_stacks.clients.talos import address_map
-lazy from talos_stacks.lifecycle.hooks.spec import Hooks
+lazy from talos_stacks.lifecycle.hooks.spec import Hooks, Supplies
 lazy from talos_stacks.lifecycle.workload.spec import DEFAULT_TIMEOUT, PRESET_NAMES, Check, HealthChecks, WorkloadCheck
 lazy from talos_stacks.state.public_addresses import with_leaving_machines
 
@@ -76,10 +74,10 @@ def hooks_of(topology: Topology) -> Hooks:
     return Hooks(settings.commands, topology.name, float(settings.timeout), settings.secrets)
 
 
-def remembered_hooks(state: StateIndex) -> tuple[Hooks, ...]:
-    """Return the versions of the hooks that can be owed, the oldest first. Without the stack's key, there are none."""
+def stored_supplies(state: StateIndex) -> Supplies:
+    """Return what the state keeps for the hooks. Without the stack's key, that is nothing."""
     stored = state.outputs(tokens.MACHINE_SECRETS).get(LAST_HOOKS)
-    return tuple(map(Hooks.parse, convert_last_hooks(json.loads(stored)))) if isinstance(stored, str) else ()
+    return Supplies.parse(stored) if isinstance(stored, str) else Supplies()
 
 
 def drain_guard_of(topology: Topology) -> WorkloadCheck | None:

@@ -1,17 +1,22 @@
 """Hooks for the cluster in memory, whose virtual time a real process would outlast."""
 
+from functools import reduce
 from itertools import count
 
 from talos_stacks.core import run_log
 from talos_stacks.lifecycle.hooks import command, entries, this_run
 from talos_stacks.lifecycle.hooks.gate import HookGate
-from talos_stacks.lifecycle.hooks.spec import Hook, Hooks
+from talos_stacks.lifecycle.hooks.spec import Hook, Hooks, Supplies
 from talos_stacks.lifecycle.workload.spec import HealthChecks
 from talos_stacks.topology.hooks import VARIABLES
 
 COMMANDS = {hook.value: ["true", hook.value] for hook in Hook}
 HOOKS = Hooks(COMMANDS, "memory", 60.0)
 SETTINGS = HealthChecks(hooks=HOOKS)
+
+
+def _stored_again(supplies, hooks):
+    return Supplies.parse(supplies.including(hooks, {}).text)
 
 
 class Commands:
@@ -28,10 +33,13 @@ class Commands:
         monkeypatch.setattr(command, "run", self._run)
         monkeypatch.setattr(run_log, "active_log", lambda: self.log)
 
-    def next_run(self, remembered=(HOOKS,)):
-        """Go on as after a kill: only the cluster and the state know what the last run has done."""
+    def next_run(self, *later):
+        """Go on as after a kill: only the cluster and the state know what the last run has done.
+
+        ``later`` are the hooks of the updates since.
+        """
         self.log = next(self._logs)
-        this_run._SUPPLIES[self.log] = this_run.Supplies(remembered=remembered)
+        this_run._SUPPLIES[self.log] = reduce(_stored_again, (HOOKS, *later), Supplies())
 
     async def _run(self, arguments, event, secrets, kubeconfig, timeout):
         name = arguments[-1]

@@ -14,7 +14,7 @@ from talos_stacks.clients.talos.kubernetes import Identity, server_and_ca
 from talos_stacks.core.errors import OperationError
 from talos_stacks.core.secrets.masking import mask
 from talos_stacks.lifecycle.hooks import entries
-from talos_stacks.lifecycle.hooks.spec import Hooks, Reason, Result
+from talos_stacks.lifecycle.hooks.spec import Hooks, Reason, Result, Supplies
 from talos_stacks.lifecycle.node.gate import Turn
 from talos_stacks.lifecycle.node.observation import read_open_records
 from talos_stacks.lifecycle.workload.decision import Change
@@ -202,7 +202,7 @@ async def test_run_calls_what_it_owes_while_kubernetes_is_down_and_only_once(mem
 async def test_revert_that_removes_the_hooks_tries_what_is_owed_once(memory, commands, failing):
     await take_down(memory)
     commands.failing = failing
-    commands.next_run(Hooks().to_remember(HOOKS.to_remember(())))
+    commands.next_run(Hooks())
     await new_gate(memory, Hooks()).end_rollout()
     assert commands.calls[2:] == ["afterNode w1 reboot interrupted", "afterRollout succeeded"] and commands.owed == []
     assert any("check that its work is done" in line for line in memory.lines) is bool(failing)
@@ -219,7 +219,7 @@ async def test_changed_hooks_end_with_the_old_commands_and_begin_with_the_new(me
         stored["data"] = {"_rollout": json.dumps(old), "w1": json.dumps(outage)}
     changed = Hooks({hook: ["true", f"new {hook}"] for hook in COMMANDS}, "memory", 60.0)
     commands.failing = failing
-    commands.next_run(changed.to_remember(changed.to_remember(HOOKS.to_remember(()))))
+    commands.next_run(changed, changed)
     await new_gate(memory, changed).begin_outage(memory["w1"].ref, Reason.REBOOT, is_repair=False)
     corrected = ["new afterNode w1 reboot interrupted"] if failing else []
     begun = ["new beforeRollout", "new beforeNode w1 reboot"]
@@ -330,3 +330,12 @@ async def test_text_from_the_cluster_never_reaches_a_hook(memory, commands, key,
 def test_settings_reach_the_provider_and_change_no_provider_without_hooks():
     assert HealthChecks.parse(SETTINGS.passed().text).hooks.commands["afterNode"] == ("true", "afterNode")
     assert "hooks" not in HealthChecks().text
+
+
+def test_state_keeps_the_last_value_of_a_secret_for_a_hook_that_a_revert_removes():
+    hooks, stored = replace(HOOKS, secrets={"WEBHOOK": "chat"}), Supplies()
+    for present, secrets in ((hooks, {"chat": "old", "other": "x"}), (hooks, {"chat": "new"}), (Hooks(), {})):
+        stored = Supplies.parse(stored.including(present, secrets).text)
+    assert stored.secrets == {"chat": "new"} and len(stored.remembered) == 1
+    of_0_16 = json.dumps({"cluster": "memory", "commands": {"afterNode": ["true"]}, "timeout": 60.0})
+    assert Supplies.parse(of_0_16).remembered == (Hooks({"afterNode": ("true",)}, "memory", 60.0),)
