@@ -15,6 +15,7 @@ from talos_stacks.core.secrets.public_log import public_log
     "line",
     [
         "hooks/notify '$(HOOK_CLUSTER) begins'",
+        "python -m talos_stacks.hooks team_hooks:on_event",
         "kubectl --namespace rook-ceph get pods",
         "kubectl -n rook-ceph exec deploy/rook-ceph-tools -- ceph osd add-noout $(HOOK_NODE)",
         "curl -fsS -H 'Authorization: Bearer $(TOKEN)' --token=$(TOKEN) --max-time 30 https://chat.example.net",

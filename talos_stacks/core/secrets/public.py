@@ -119,6 +119,8 @@ _COMMAND_WORDS = _PUBLIC_WORDS.union(_COMMAND_VOCABULARY.split())
 _PROGRAM = re.compile(r"[\w./+-]+")
 _OPTION = re.compile(r"--(?:[a-z][a-z0-9.-]*)?|-(?![ap].)[A-Za-z]{1,4}")
 """A flag without a value. Database clients take a password right after -a or -p."""
+_HOOK_FUNCTION = re.compile(r"-m talos_stacks\.hooks|talos_stacks\.hooks [\w.]+:\w+")
+"""Two words of the command that calls a Python function."""
 _OPERAND = re.compile(
     rf"""
     [\w./-]+\.(?:json|py|sh|ya?ml) | (?:daemonset|deploy|deployment|ds|job|node|pod|statefulset|sts|svc)/[a-z0-9-]*
@@ -178,7 +180,7 @@ def _is_public_argument(previous: str, word: str) -> bool:
         return _is_public_argument(assignment[1], assignment[2])
     if word.startswith("-"):
         return bool(_OPTION.fullmatch(word))
-    if word.lower() in _COMMAND_WORDS or _OPERAND.fullmatch(word):
+    if word.lower() in _COMMAND_WORDS or _OPERAND.fullmatch(word) or _HOOK_FUNCTION.fullmatch(f"{previous} {word}"):
         return True
     is_flag = previous.startswith("-") and "=" not in previous
     if "://" in word or (is_flag and len(name) == 1):  # A letter does not say what its value is.

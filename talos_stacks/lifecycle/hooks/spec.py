@@ -114,6 +114,5 @@ class Supplies:
             earlier = [other for other in remembered if other.commands != last]
             remembered = (*earlier, replace(hooks, commands=last))[-_REMEMBERED:]
         names = {name for known in (*remembered, hooks) for name in known.secrets.values()}
-        return Supplies(
-            remembered, {name: value for name, value in {**self.secrets, **secrets}.items() if name in names}
-        )
+        values = {**self.secrets, **secrets}
+        return Supplies(remembered, {name: values[name] for name in names & values.keys()})
