@@ -110,7 +110,7 @@ class Supplies:
     def including(self, hooks: Hooks, secrets: Mapping[str, str]) -> Supplies:
         """Add the stack's present hooks, with the values of their secrets."""
         remembered = self.remembered
-        if last := {str(hook): hooks.commands[hook] for hook in _LAST_HOOKS if hook in hooks.commands}:
+        if last := {str(hook): tuple(hooks.commands[hook]) for hook in _LAST_HOOKS if hook in hooks.commands}:
             earlier = [other for other in remembered if other.commands != last]
             remembered = (*earlier, replace(hooks, commands=last))[-_REMEMBERED:]
         names = {name for known in (*remembered, hooks) for name in known.secrets.values()}
