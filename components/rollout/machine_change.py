@@ -99,12 +99,15 @@ class MachineHooks(NodeHooks):
             await self._wait_for_started()
 
     async def on_error(self, args: pulumi.ErrorHookArgs) -> bool:
-        """Stop the rollout after a failed update, and explain a failed creation."""
+        """Stop the rollout after a failed update or deletion, and explain a failed creation."""
         if args.failed_operation == "update":
             operation = self._pairs.current(self._topology.node(args.name))
             if not await self._is_running_again(operation):
                 pulumi.log.warn(describe_stopped_machine(operation.node))
             return await self._pairs.fail(args)
+        if args.failed_operation == "delete" and self._topology.rollout.hooks.commands:
+            # Deletions come last, and the program would end as if the update had succeeded.
+            await (await self._probe.gates()).hooks.abandon_rollout(self._pairs.gates.scheduler.is_changing)
         if args.failed_operation == "create":
             pulumi.log.warn(
                 f"{args.name}: its machine could not be created; remove the cause and run `up` again, which replaces"

@@ -1,6 +1,7 @@
 """The user's hooks in an update: inside each node's turn, and as functions of a program."""
 
 from functools import partial
+from types import SimpleNamespace
 
 import pulumi
 import pytest
@@ -74,6 +75,14 @@ async def test_node_that_does_not_come_back_gets_its_last_hook(stack, commands):
     with pytest.raises(NotReady):
         await stack.after_change("w1")
     assert commands.calls[-1] == "afterNode w1 power-off failed"
+
+
+async def test_failed_deletion_of_a_machine_fails_the_rollout(stack, commands):
+    stack.start_update("machine: {sysctls: {vm.swappiness: '1'}}", rollout=ROLLOUT)
+    await stack.apply_config("w1")
+    await stack.rollout._machines.on_error(SimpleNamespace(name="w3", failed_operation="delete"))
+    await OutcomeCheck(stack.topology, stack.memory.credentials, stack.memory.wait_options()).require_nothing_open()
+    assert commands.calls == ["beforeRollout", "afterRollout failed"]
 
 
 async def test_reboot_runs_the_same_hooks(stack, commands):
