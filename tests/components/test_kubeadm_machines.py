@@ -56,7 +56,7 @@ def update(memory, monkeypatch):
             deployed=DeployedState(resources=StateIndex(state)),
             module=PLATFORMS[topology.platform.kind](),
         )
-        shared = AsyncMock(credentials=pulumi.Output.from_input(memory.credentials))
+        shared = AsyncMock(credentials=pulumi.Output.from_input(memory.credentials), owed_hooks=None)
         shared.obstacles.rejections = Mock()
         shared.update.finish.return_value = None
         kubeconfig = Mock(future=AsyncMock(side_effect=nodes))

@@ -584,7 +584,7 @@ async def test_failed_step_keeps_the_old_machines(monkeypatch):
     change = SimpleNamespace(deployed=DeployedState(new_machines={"cp-1"}))
     failed = AsyncMock(**{"future.return_value": None})  # as with --continue-on-error
     with pytest.raises(pulumi.RunError, match="the old machines were kept"):
-        await machines.finish_update(change, AsyncMock(), AsyncMock(), failed)
+        await machines.finish_update(change, AsyncMock(owed_hooks=None), AsyncMock(), failed)
 
 
 async def test_blank_successor_does_not_make_its_node_count_as_down():

@@ -14,7 +14,7 @@ from tests.checkout import ROOT
 ERASE = "\r\x1b[K"
 WITHOUT_PAUSE = {
     "engine/tools/language_host.py": "Pulumi starts it, without a clock",
-    "engine/ports/port_keeper.py": "the program and the provider have no clock, and port_access pauses it",
+    "engine/engine.py": "the program and the provider have no clock, and port_access pauses it",
     "project/install_packages.py": "it imports only the standard library, so its caller pauses",
 }
 

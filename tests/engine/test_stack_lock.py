@@ -28,6 +28,7 @@ def command_lock(fake_backend, tmp_path, monkeypatch):
         topology=SimpleNamespace(name="trial", rollout=Rollout()),
         credentials=SimpleNamespace(ca=b"ca"),
         require_identities=lambda: None,
+        state=None,
     )
     return lambda executable=fake_backend.stack.executable: CommandLock(context, executable=executable)
 

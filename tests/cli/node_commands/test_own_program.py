@@ -191,6 +191,7 @@ def test_rotation_says_what_to_set_in_the_program(run, pulumi_cli, store):
 @pytest.mark.parametrize("command", ["raise-contract", "cost"])
 def test_command_that_reads_only_the_file_points_to_the_program(run, store, command, file):
     store(file=file)
+    Path("my_cluster.py").touch()
     code, out, err = run(*command.split())
     assert code and "if the program holds the topology" in " ".join((out + err).split())
 
@@ -198,6 +199,7 @@ def test_command_that_reads_only_the_file_points_to_the_program(run, store, comm
 @pytest.mark.parametrize("command", ["check", "render --stack lab --out out"])
 def test_partial_cluster_in_the_file_points_to_the_program(run, store, command):
     store(file="partial")
+    Path("my_cluster.py").touch()
     code, out, err = run(*command.split())
     assert code and "if the program holds the topology" in " ".join((out + err).split())
 

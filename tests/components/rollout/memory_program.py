@@ -39,7 +39,9 @@ async def run_program(rollout, topology, state, credentials, take_steps, delete=
     )
     change = SimpleNamespace(plan=SimpleNamespace(topology=topology), deployed=state, dropped_machines=())
     obstacles = SimpleNamespace(to_deletion=AsyncMock(), rejections=Mock())
-    shared = SimpleNamespace(credentials=pulumi.Output.from_input(credentials), update=update, obstacles=obstacles)
+    shared = SimpleNamespace(
+        credentials=pulumi.Output.from_input(credentials), update=update, obstacles=obstacles, owed_hooks=None
+    )
     kubeconfig = SimpleNamespace(future=fetch_kubeconfig)
     # An Output would copy an error into tasks that only Pulumi's runtime retrieves.
     with patch.object(pulumi.Output, "from_input", lambda coroutine: coroutine):

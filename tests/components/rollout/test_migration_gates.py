@@ -209,7 +209,7 @@ async def test_join_fails_if_a_control_plane_at_a_reused_address_does_not_serve(
 
 
 async def test_update_without_changes_does_not_succeed_while_a_removed_node_is_back(memory, topology, probe):
-    change, shared = Mock(), AsyncMock()
+    change, shared = Mock(), AsyncMock(owed_hooks=None)
     change.plan.topology, change.deployed = topology, DeployedState()
     rollout = rollout_of(memory, topology, ["master-2"], probe)
     finished = finish_update(change, shared, rollout, AsyncMock())

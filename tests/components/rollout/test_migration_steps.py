@@ -88,7 +88,7 @@ class Steps:
         change, shared = Mock(), AsyncMock()
         change.deployed = DeployedState()
         change.plan.topology = load(self.stack)
-        shared.obstacles.rejections = Mock()
+        shared.obstacles.rejections, shared.owed_hooks = Mock(), None
         rollout = self.rollout(**state)
         rollout.report_faults = AsyncMock()
         await finish_update(change, shared, rollout, AsyncMock()).future()

@@ -33,7 +33,7 @@ async def finish(update, *, has_failed=False):
     deployed = DeployedState(is_bootstrapped=True)
     change = SimpleNamespace(plan=SimpleNamespace(topology=TOPOLOGY), deployed=deployed, dropped_machines={"old"})
     credentials = Mock(future=AsyncMock(return_value=CREDENTIALS))
-    shared = SimpleNamespace(credentials=credentials, update=update.record, obstacles=update.obstacles)
+    shared = SimpleNamespace(credentials=credentials, update=update.record, obstacles=update.obstacles, owed_hooks=None)
     kubeconfig = Mock(future=AsyncMock(return_value=None if has_failed else "kubeconfig"))
     return await machines.finish_update(change, shared, update.rollout, kubeconfig)
 
