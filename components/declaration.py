@@ -1,6 +1,7 @@
 """Run a project's program under mocks, and print what it passes to its ``Cluster``.
 
-``talos_stacks.engine.declaration`` starts this module in the project's folder, with the name of the stack.
+``talos_stacks.engine.declaration`` starts this module in the project's folder, with the name of the stack, and
+``--whole`` if the program is to run to its end.
 """
 
 import json
@@ -31,17 +32,21 @@ from .inputs.patches import read_patches
 from .inputs.project_folder import project_folder, use_project_folder
 from .inputs.topology import is_in_stack_file, read_given
 from .testing import run_with_mocks
+from .update.planning import Planning
 
 _ADDRESSES = ("address", "publicAddress")
+_OWN_FOLDERS = ("components", "talos_stacks")
 _NO_NETWORK = "this command gives the program no network"
 _LAB_PACKAGE = "lab:"
 """Starts the types of the lab's provider, which creates simulated machines."""
 
 
 class _Run(Mocks):
-    """One run of the program. It ends the process at the cluster, so that nothing waits for pending resources."""
+    """One run of the program. It ends the process itself, so that nothing waits for pending resources."""
 
-    def __init__(self, folder: Path, result: TextIO) -> None:
+    def __init__(self, folder: Path, result: TextIO, *, is_whole: bool) -> None:
+        self._is_whole = is_whole
+        self._declared: Declaration | None = None
         self._folder, self._result = folder, result
         self._calls: list[str] = []
         self._has_lab_resources = False
@@ -61,14 +66,29 @@ class _Run(Mocks):
             with patch.object(cluster, "Planning", self._report_cluster):
                 runpy.run_path(str(self._folder / PROGRAM), run_name="__main__")
         except (Exception, SystemExit) as error:
+            if self._declared and (self._is_from_cluster(error) or _is_success(error)):
+                self.end(self._declared)
             self.fail(error)
+        if self._declared:
+            self.end(self._declared)
+
+    def _is_from_cluster(self, error: BaseException) -> bool:
+        """The caller checks the cluster itself, and gives its errors their locations."""
+        is_inside = False
+        for frame, _ in traceback.walk_tb(error.__traceback__):
+            is_own = self._is_own(Path(frame.f_code.co_filename))
+            is_inside = frame.f_code is cluster.ClusterBase.__init__.__code__ or (is_inside and not is_own)
+        return is_inside
+
+    def _is_own(self, file: Path) -> bool:
+        return file.is_relative_to(self._folder) and not _is_installed(file)
 
     def fail(self, error: BaseException) -> NoReturn:
         """Report an exception at the last line of the project's own code that it has passed."""
         frames = [(Path(frame.filename), frame.lineno) for frame in traceback.extract_tb(error.__traceback__)]
         if isinstance(error, SyntaxError) and error.filename:
             frames.append((Path(error.filename), error.lineno))
-        own = [frame for frame in frames if frame[0].is_relative_to(self._folder) and not _is_installed(frame[0])]
+        own = [frame for frame in frames if self._is_own(frame[0])]
         path, line = own[-1] if own else (self._folder / PROGRAM, None)
         message = f"fails under mocks: {' '.join(_describe(error, linecache.getline(str(path), line or 0)).split())}"
         self.end(Declaration(problems=[(path.relative_to(self._folder).as_posix(), line, message, FAILURE_HINT)]))
@@ -81,7 +101,7 @@ class _Run(Mocks):
     def _note_resource(self, args: pulumi.ResourceTransformationArgs) -> None:
         self._has_lab_resources |= args.type_.startswith(_LAB_PACKAGE)
 
-    def _report_cluster(self, args: ClusterArgs, _opts: object) -> NoReturn:
+    def _report_cluster(self, args: ClusterArgs, opts: pulumi.ResourceOptions | None) -> Planning:
         """Every Output counts as unknown, because a value from a mock is not the real one."""
         use_project_folder(args.folder)
         if project_folder() != self._folder:
@@ -92,7 +112,7 @@ class _Run(Mocks):
         patches, errors = read_patches(args.patches, self._folder)
         problems: list[Problem] = [(error.location.file, None, error.message, error.hint) for error in errors]
         has_unknown_address = any(path[:1] == ("nodes",) and path[2] in _ADDRESSES for path in given.outputs)
-        declaration = Declaration(
+        self._declared = Declaration(
             cluster=draft.values,
             is_in_stack_file=given.is_plain and is_in_stack_file(draft.values),
             patches=patches,
@@ -104,7 +124,13 @@ class _Run(Mocks):
             calls=sorted(set(self._calls)),
             problems=problems,
         )
-        self.end(declaration)
+        if not self._is_whole:
+            self.end(self._declared)
+        return Planning(args, opts)
+
+
+def _is_success(error: BaseException) -> bool:
+    return isinstance(error, SystemExit) and not error.code
 
 
 def _describe(error: BaseException, source: str) -> str:
@@ -138,7 +164,9 @@ def _keys_in_own_namespace(args: ClusterArgs) -> list[str]:
 
 
 def _is_installed(file: Path) -> bool:
-    return "site-packages" in file.parts
+    """In a clone, the package is inside the project."""
+    package = Path(__file__).resolve().parents[1]
+    return "site-packages" in file.parts or any(file.is_relative_to(package / name) for name in _OWN_FOLDERS)
 
 
 def _reject_network(event: str, arguments: tuple[Any, ...]) -> None:
@@ -151,12 +179,12 @@ def _reject_network(event: str, arguments: tuple[Any, ...]) -> None:
         raise PermissionError(_NO_NETWORK)
 
 
-def main(stack: str) -> None:
+def main(stack: str, *options: str) -> None:
     result = os.fdopen(os.dup(sys.stdout.fileno()), "w", encoding="utf-8")
     os.dup2(sys.stderr.fileno(), sys.stdout.fileno())  # What the program prints must not get into the result.
     sys.addaudithook(_reject_network)
     folder = Path.cwd().resolve()
-    run = _Run(folder, result)
+    run = _Run(folder, result, is_whole="--whole" in options)
     try:
         run_with_mocks(run.run_program, stack=stack, folder=folder, mocks=run)
     except Exception as error:  # from a callback of the program
@@ -165,4 +193,4 @@ def main(stack: str) -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    main(*sys.argv[1:])

@@ -198,7 +198,10 @@ def merge_by_node(findings: Iterable[Finding]) -> tuple[Finding, ...]:
     """Merge findings that differ only in the node into one finding that names all of those nodes."""
     groups: dict[Finding, list[Finding]] = {}
     for finding in findings:
-        without_nodes = replace(finding, location=Location(finding.location.file, finding.location.line))
+        location = finding.location
+        # A finding about the stack file gets its line only later, so its path tells it from the others.
+        is_about_key = location.is_in_stack_file and not location.nodes
+        without_nodes = finding if is_about_key else replace(finding, location=Location(location.file, location.line))
         groups.setdefault(without_nodes, []).append(finding)
     return tuple(map(_merge, groups.values()))
 

@@ -97,7 +97,7 @@ def with_declared_cluster(stack: StackFile, project: Path | None = None, *, file
     """
     if files_only or not can_run_program(stack):
         return stack
-    declared = read_declaration(stack, project)
+    declared = read_declaration(stack, project, is_whole=project is None)
     if declared.cluster is None:
         return stack
     stack = replace(
@@ -115,9 +115,10 @@ def warn_of_caveats(stack: StackFile) -> None:
         warn(f"{stack.name}: {caveat}")
 
 
-def read_declaration(stack: StackFile, project: Path | None = None) -> Declaration:
-    """Run a stack's program. Raises FindingsError if it fails before it creates a cluster."""
+def read_declaration(stack: StackFile, project: Path | None = None, *, is_whole: bool = False) -> Declaration:
+    """Run a stack's program until it creates its cluster, or to its end. Raises FindingsError if it fails."""
     command = [_find_python(project or stack.folder), "-P", "-m", _MODULE, stack.name]
+    command += ["--whole"] if is_whole else []
     environment = {name: value for name, value in os.environ.items() if not name.startswith(_HIDDEN_VARIABLES)}
     try:
         result = subprocess.run(
@@ -130,7 +131,7 @@ def read_declaration(stack: StackFile, project: Path | None = None) -> Declarati
             check=False,
         )
     except subprocess.TimeoutExpired:
-        raise _failure(f"has created no Cluster within {_TIMEOUT} seconds under mocks", IN_PROGRAM) from None
+        raise _failure(f"has not ended within {_TIMEOUT} seconds under mocks", IN_PROGRAM) from None
     except OSError as error:
         raise _failure(f"cannot be run with {command[0]}: {error.strerror}", "run `talos-stacks doctor`") from None
     try:

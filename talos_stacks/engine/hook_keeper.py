@@ -14,13 +14,14 @@ import pickle
 import signal
 import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO
 
 from talos_stacks.clients.talos import Credentials, address_map
-from talos_stacks.core import progress, run_log
+from talos_stacks.core import run_log
 from talos_stacks.core.internal_variables import RUN_LOG
+from talos_stacks.core.progress import EventKind, ProgressEvent
 from talos_stacks.core.secrets.masking import add_secrets, known_secrets, mask
 from talos_stacks.engine.engine import start_keeper
 from talos_stacks.engine.launcher import STOP_SIGNALS
@@ -94,10 +95,14 @@ async def _keep(handover: Handover, result: Result, pulumi: int, language_host: 
 
 
 def _report(line: str) -> None:
+    """Print an activity as a note, because the user must see why Pulumi has not exited yet."""
     run_log.log_message(line)
-    if progress.ProgressEvent.parse(line).kind is not progress.EventKind.HEARTBEAT:  # Pulumi shows all at its end.
+    event = ProgressEvent.parse(line)
+    if event.kind is EventKind.ACTIVITY:
+        event = replace(event, kind=EventKind.NOTICE)
+    if event.kind is not EventKind.HEARTBEAT:
         with contextlib.suppress(BrokenPipeError):
-            os.write(sys.stderr.fileno(), f"{mask(line)}\n".encode())
+            os.write(sys.stderr.fileno(), f"{mask(event.format())}\n".encode())
 
 
 def main() -> None:

@@ -11,7 +11,7 @@ from talos_stacks.topology.manifests import SECRET_REFERENCE
 
 _STORE = "store it with `talos-stacks pulumi config set --secret NAME`"
 _HINTS = {
-    "hooks": f"{_STORE}, give it a variable under rollout.hooks.secrets, and write $(VARIABLE) here",
+    "hooks": f"{_STORE}, and call a script that reads it from a variable of rollout.hooks.secrets",
     "charts": f'{_STORE}, and write secret("NAME") here',
     "data": f'{_STORE}, and use {{{{ secret("NAME") }}}} in the patch',
 }

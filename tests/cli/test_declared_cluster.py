@@ -107,6 +107,15 @@ def test_program_that_fails_is_an_error_unless_only_the_files_are_wanted(run):
         assert run(*command.split(), "--files-only")[0] == 0
 
 
+@pytest.mark.parametrize("code", ["", WITH_OUTPUTS])
+def test_program_that_fails_after_its_cluster_is_an_error(run, code):
+    write_program(code)
+    with Path("__main__.py").open("a") as program:
+        program.write("import requestz\n")
+    code, out, _ = run("check")
+    assert code == 2 and "fails under mocks: ModuleNotFoundError for requestz" in out
+
+
 @pytest.mark.parametrize(
     ("code", "description"),
     [

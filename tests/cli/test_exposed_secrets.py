@@ -39,3 +39,21 @@ def test_exposed_secrets_are_errors_unless_the_deployed_revision_has_them(checko
     git(checkout, "commit", "-m", "Add a key")
     assert run("check", "--stack", "lab", "--from-rev", "HEAD")[0] == 0
     assert run("check", "--stack", "lab", "--from-rev", "HEAD~")[0] == 2
+
+
+def test_each_secret_in_the_stack_file_is_an_error_unless_the_deployed_revision_has_its_value(checkout, run):
+    file = checkout / "Pulumi.lab.yaml"
+    original = file.read_text()
+
+    def errors(**tokens):
+        data = ", ".join(f"{key}: --token={token}" for key, token in tokens.items())
+        file.write_text(original.replace("    nodes:\n", f"    data: {{{data}}}\n    nodes:\n"))
+        out = run("check", "--stack", "lab", "--from-rev", "HEAD")[1]
+        return [key for key in tokens if f"data.{key}: contains a plaintext secret" in out]
+
+    git(checkout, "init")
+    git(checkout, "add", "-A")
+    git(checkout, "commit", "-m", "Deploy")
+    assert errors(a="one", b="two") == ["a", "b"]
+    git(checkout, "commit", "-am", "Add secrets")
+    assert errors(a="one", b="changed", c="three") == ["b", "c"]

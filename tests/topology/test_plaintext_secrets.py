@@ -21,6 +21,7 @@ def found(text):
         "'https://bot:hush@example.net'", "'redis://:hush@db'", "'https://example.net/?access_token=hush'",
         "-H, 'Authorization: Bearer hush'", "-H, 'X-Api-Key: hush'", "--token=hush", "--api-key, hush",
         "-u, 'admin:hush'", "'https://hooks.slack.com/services/T0/B0/hush'", "PGPASSWORD=hush",
+        "'Server=db;Password=hush;'", "'sshpass -p hush'", "https://api.telegram.org/bot1:hush/sendMessage",
     ],
 )  # fmt: skip
 def test_secret_in_a_hook_is_found_at_its_argument(arguments):

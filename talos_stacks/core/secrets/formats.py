@@ -63,6 +63,8 @@ _SECRET_FORMAT = re.compile(
     | \bBearer[ ](?=[\w.+/=~-]*\d)[\w.+/=~-]{{16}}
     | \bcurl[ ][^\n|;]*?(?<![\w-])(?:-[a-zA-Z]*u|--user)[ =]*[^\s:]+:{_ARGUMENT}
     | hooks\.slack\.com/services/\w+/\w+/\w | discord(?:app)?\.com/api/webhooks/\d+/\w
+    | api\.telegram\.org/bot\d+:\w | hc-ping\.com/[\w-]{{20}}
+    | ;[ ]?(?i:password|pwd)={_ARGUMENT} | \bsshpass[ ]+-p[ ]*{_ARGUMENT}  # a connection string, an SSH password
     | \b(?:gh[oprsu]_|github_pat_|glpat-|xox[abp]-|tskey-)[\w-]{{20}}  # tokens that say who has issued them
     """,
     re.VERBOSE,

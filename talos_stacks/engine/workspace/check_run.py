@@ -8,6 +8,7 @@ from pathlib import Path
 
 from talos_stacks.core.console.terminal import warn
 from talos_stacks.core.environment import job_variable
+from talos_stacks.core.trees import value_at
 from talos_stacks.engine.declaration import with_declared_cluster
 from talos_stacks.engine.stack_file import read
 from talos_stacks.engine.workspace.checks import (
@@ -23,6 +24,7 @@ from talos_stacks.engine.workspace.lasting_storage import check_lasting_storage
 from talos_stacks.engine.workspace.upgrade_order import check_upgrade_order
 from talos_stacks.findings import Finding, FindingsError
 from talos_stacks.machineconfig.checks import by_node, finding_key
+from talos_stacks.machineconfig.checks.secrets import IN_PLAINTEXT
 from talos_stacks.machineconfig.checks.waivers import KEY_IN_GIT
 from talos_stacks.migration.exposed_secrets import KeysInGit
 from talos_stacks.project import ignored_stack_files, revisions
@@ -62,7 +64,13 @@ def _read_and_check(
     def is_known(finding: Finding) -> bool:
         if from_rev and finding.check == KEY_IN_GIT:
             return keys.is_committed(finding, from_rev)
-        return finding_key(finding) in known()
+        if finding_key(finding) not in known():
+            return False
+        if finding.check == IN_PLAINTEXT and finding.location.is_in_stack_file:  # Its key says nothing of its value.
+            before, path = deployed().plan, finding.location.path
+            now = file.config["cluster"]
+            return before is not None and value_at(before.topology.settings, path) == value_at(now, path)
+        return True
 
     try:
         file = with_declared_cluster(read(name, folder), files_only=files_only)

@@ -90,7 +90,7 @@ class HookCalls:
             "HOOK_REASON": entry.reason or "",
             "HOOK_RESULT": entry.result or "",
         }
-        result = f" ({entry.result})" if entry.result else ""
+        result = f" with the result {entry.result}" if entry.result else ""
         shown = f"the hook {hook}{result}: {shlex.join(command.expand(public_command(arguments), event))}"
         if command.is_disabled():
             self.report(progress.activity(subject, f"the lab skips {shown}"))

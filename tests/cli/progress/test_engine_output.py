@@ -15,6 +15,11 @@ def notices(events: list[Event]) -> list[str]:
     return [notice.text for notice in map(EngineOutput().observe, events) if notice]
 
 
+def test_warning_of_the_hooks_keeper_is_shown_beside_the_error_of_the_update():
+    notice = EngineOutput().observe(diagnostic("warning: the hook afterRollout failed", "info#err"))
+    assert notice and notice.is_warning
+
+
 def test_only_the_first_cause_of_a_failure_remains() -> None:
     (error,) = parse(engine_events("failure")).errors
     assert error.startswith("lab-controlplane-02 (192.168.1.122): the installer failed with exit code 7")

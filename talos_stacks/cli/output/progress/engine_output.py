@@ -98,13 +98,14 @@ class EngineOutput:
             self._errors.append(_HOOK.sub("", message, count=1))
         elif severity == "warning":
             return self._if_new(Notice(f"{WARNING_PREFIX}{message}", is_warning=True))
-        elif severity == "info#err":
-            self._other_lines.append(message)
-        elif severity == "info":
+        elif severity in ("info", "info#err"):  # The latter is a process's stderr, as that of the hooks' keeper.
             kind = ProgressEvent.parse(message).kind
             if kind in (EventKind.NOTICE, EventKind.WARNING):
                 return self._if_new(Notice(message, is_warning=kind is EventKind.WARNING))
-            self.activity = message.partition("\n")[0]
+            if severity == "info":
+                self.activity = message.partition("\n")[0]
+            else:
+                self._other_lines.append(message)
         return None
 
     def _if_new(self, notice: Notice) -> Notice | None:
