@@ -53,10 +53,10 @@ class HookGate(Gate):
             return
         async with self._unless_without_pods(turn.machine):
             await self.begin_rollout(is_repair=turn.change.is_repair)
-            left = this_run.own_entries().get(turn.machine.name)
-            is_still_down = turn.change.is_repair and left is not None and left.result is Result.INTERRUPTED
-            if is_still_down and left and left.reason and not left.reason.erases:
-                await self._begin(Entry(NodeRef.of(turn.machine), left.reason), is_repair=True)
+            left = this_run.own_entry(turn.machine.name)
+            interrupted = left.reason if left and left.result is Result.INTERRUPTED else None
+            if interrupted and not interrupted.erases and turn.change.is_repair:  # Its node is still down.
+                await self._begin(Entry(NodeRef.of(turn.machine), interrupted), is_repair=True)
 
     async def begin_rollout(self, *, is_repair: bool = False) -> None:
         """End what is left over, so that no outage overlaps the next, and run ``beforeRollout`` once."""
@@ -74,7 +74,7 @@ class HookGate(Gate):
             return
         async with self._unless_without_pods(None if reason.erases else machine):
             await self.begin_rollout(is_repair=is_repair)
-            begun = this_run.own_entries().get(machine.name)
+            begun = this_run.own_entry(machine.name)
             if begun and begun.phase in _UNDER_WAY and reason.erases and begun.reason is not reason:
                 await self._end(begun, Result.INTERRUPTED)
             await self._begin(Entry(NodeRef(machine.name, str(machine.address)), reason), is_repair=is_repair)
@@ -96,7 +96,7 @@ class HookGate(Gate):
 
     @override
     async def abandon(self, machine: Addressable) -> None:
-        if entry := this_run.own_entries().get(machine.name):
+        if entry := this_run.own_entry(machine.name):
             await self._abandon(entry, Result.FAILED)
 
     @override
@@ -200,7 +200,7 @@ class HookGate(Gate):
 
 
 def _is_open(key: str) -> bool:
-    entry = this_run.own_entries().get(key)
+    entry = this_run.own_entry(key)
     return entry is not None and entry.phase is Phase.OPEN
 
 

@@ -31,8 +31,17 @@ def own_entries() -> dict[str, Entry]:
     """Return the entries that this run has begun or has taken over, by their keys."""
     log = run_log.active_log()
     files = sorted(_folder_of(log).glob("*.json")) if log else []
-    entries = (Entry.parse(file.stem, file.read_text("utf-8")) for file in files)
-    return {entry.key: entry for entry in entries if entry}
+    return {entry.key: entry for entry in map(_read, files) if entry}
+
+
+def own_entry(key: str) -> Entry | None:
+    """Return one of `own_entries`, without reading those of all other nodes."""
+    log = run_log.active_log()
+    return _read(_folder_of(log) / f"{key}.json") if log else None
+
+
+def _read(file: Path) -> Entry | None:
+    return Entry.parse(file.stem, file.read_text("utf-8")) if file.exists() else None
 
 
 def save(entry: Entry) -> None:
